@@ -9,11 +9,10 @@ from pathlib import Path
 import click
 
 from skewbench.bench import codec_costs
-from skewbench.bench.comm_figure import label_log_axis
 from skewbench.bench.comm_results import size_text
 from skewbench.paths import ROOT
 from skewbench.report import layout
-from skewbench.report.figure_style import QUIET, STYLE, distinct_styles, panels, plt, save
+from skewbench.report.figure_style import QUIET, STYLE, axis, distinct_styles, panels, plt, save, ticker
 from skewbench.report.layout import bytes_text, time_text
 
 RESULTS = ROOT / "results"
@@ -124,6 +123,13 @@ def simulated_table(rows: list[SimulatedStep]) -> layout.Block:
     return layout.Block("", ["hosts x ranks", *SIMULATED.values(), "ratio"], table, 1, [source])
 
 
+def _label_log_axis(scale: axis.Axis, unit: str, base: int = 10) -> None:
+    """Labels the powers of `base` on a logarithmic axis: 1 kB, 10 ms."""
+    scale.set_major_locator(ticker.LogLocator(base=base))
+    scale.set_minor_locator(ticker.NullLocator())
+    scale.set_major_formatter(ticker.EngFormatter(unit))
+
+
 def _transports_figure(rows: list[Timing]) -> plt.Figure:
     figure, axes, _ = panels(2, "size of a vector", width=2.9, sharey=True)
     for panel, (part, place) in zip(axes, PLACES.items()):
@@ -134,8 +140,8 @@ def _transports_figure(rows: list[Timing]) -> plt.Figure:
     on_link = [row for row in select(rows, part="four_hosts", transport="mpi") if row.vector_bytes >= 1000]
     sizes, seconds = [row.vector_bytes for row in on_link], [row.payload_bytes / LINK for row in on_link]
     axes[1].plot(sizes, seconds, color=QUIET, linestyle="--", label="the link's limit")
-    label_log_axis(axes[0].xaxis, "B", base=100)
-    label_log_axis(axes[0].yaxis, "s")
+    _label_log_axis(axes[0].xaxis, "B", base=100)
+    _label_log_axis(axes[0].yaxis, "s")
     axes[0].set_ylabel("time per gossip round")
     axes[1].legend(loc="upper left", bbox_to_anchor=(1, 1))
     return figure

@@ -21,7 +21,8 @@ from tools.network import hosts
 ONE_HOST = "--workers 4 --transports shared,neighbours,mpi,baseline --sizes 4:16M:4"
 FOUR_HOSTS = "--workers 4 --transports neighbours,mpi,baseline --sizes 4:4M:4 --seconds 0.7"
 CODECS = (
-    "--operations gossip,gossip:qsgd,gossip:ternary,gossip:sign,gossip:top_k,gossip:random_k --sizes 4MB --seconds 3"
+    "--operations gossip,gossip:qsgd,gossip:ternary,gossip:sign,gossip:top_k,gossip:random_k --sizes 4MB "
+    "--transports auto --seconds 3"
 )
 TOPOLOGIES = {"d_psgd": "ring", "relaysgd": "double_binary_trees", "all_reduce_sgd": "complete"}
 WORKERS = (4, 16, 64, 256, 1024, 4096)

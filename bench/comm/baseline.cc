@@ -12,12 +12,8 @@ namespace {
 /// Counts the payload of every edge, as the transports do. Unlike them, the baseline sends a vector once per edge,
 /// not once per rank.
 void count_baseline_round(CaseFixture& fixture) {
-  for (const auto& [from, to] : fixture.topology.graph(0).edges()) {
-    if (!fixture.placement.hosts(from)) continue;
-    exchange::EdgeBytes& bytes = fixture.meter.ledger.on(from, to);
-    bytes.payload += fixture.config.bytes;
-    if (!fixture.placement.hosts(to)) bytes.wire += fixture.config.bytes;
-  }
+  for (const auto& [from, to] : fixture.topology.graph(0).edges())
+    if (fixture.placement.hosts(from)) fixture.count_message(from, to);
 }
 
 /// Packs one vector per directed edge, sends all with one MPI_Neighbor_alltoallv, and sums in a loop per worker.
@@ -25,7 +21,7 @@ class BaselineGossip : public WeightedOperation {
  public:
   explicit BaselineGossip(CaseFixture& fixture)
       : WeightedOperation(fixture, fixture.topology), weights_(fixture.topology.mixing(0)),
-        messages_(fixture.exchange.communicator(), fixture.placement, fixture.topology.graph(0), fixture.count,
+        messages_(fixture.communicator, fixture.placement, fixture.topology.graph(0), fixture.count,
                   NeighbourAlltoallv::Edges::all) {}
   void run(int64_t, int slot) override {
     const exchange::VectorOf<float> source = fixture_.sources(slot), destination = fixture_.results(slot);
@@ -62,7 +58,7 @@ class AlltoallvOperation : public Operation {
  public:
   explicit AlltoallvOperation(CaseFixture& fixture) : fixture_(fixture) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      calls_.push_back(std::make_unique<NeighbourAlltoallv>(fixture.exchange.communicator(), fixture.placement,
+      calls_.push_back(std::make_unique<NeighbourAlltoallv>(fixture.communicator, fixture.placement,
                                                             fixture.topology.graph(0), fixture.count));
   }
   void prepare(int64_t round, int slot) override {
@@ -91,9 +87,7 @@ class AlltoallvOperation : public Operation {
 
 }  // namespace
 
-std::unique_ptr<Operation> make_baseline(CaseFixture& fixture) {
-  if (fixture.config.operation == "exchange") return std::make_unique<AlltoallvOperation>(fixture);
-  return std::make_unique<BaselineGossip>(fixture);
-}
+Baseline exchange_baseline() { return {make<AlltoallvOperation>, NeighbourAlltoallv::Edges::between_ranks}; }
+Baseline gossip_baseline() { return {make<BaselineGossip>, NeighbourAlltoallv::Edges::all}; }
 
 }  // namespace skewbench::bench_comm

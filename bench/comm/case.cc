@@ -18,9 +18,9 @@
 namespace skewbench::bench_comm {
 namespace {
 
-bool is_all_reduce(const std::string& operation) { return operation.starts_with("all_reduce"); }
-
-constexpr Unit kBinarySizes[] = {{"B", 1}, {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}};
+/// Of two texts of the same length, size_text() takes the one whose unit comes first.
+constexpr Unit kPrintedSizes[] = {{"GiB", 0x1p30}, {"MiB", 0x1p20}, {"KiB", 0x1p10}, {"GB", 1e9},
+                                  {"MB", 1e6},     {"KB", 1e3},     {"B", 1}};
 /// A single letter is binary, as in nccl-tests and OSU.
 constexpr Unit kTypedSizes[] = {{"B", 1},      {"KB", 1e3},     {"MB", 1e6},     {"GB", 1e9},     {"TB", 1e12},
                                 {"PB", 1e15},  {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}, {"K", 0x1p10},
@@ -34,13 +34,6 @@ int64_t parse_bytes(const std::string& text) {
       bytes >= 4 && bytes < 1e15 && static_cast<int64_t>(bytes) % 4 == 0 && std::fabs(typed - bytes) <= 1e-15 * bytes,
       "a vector's size must be a positive multiple of 4 B, not {}", text);
   return static_cast<int64_t>(bytes);
-}
-
-/// Formats a size in the largest unit that divides it.
-std::string exact_size(int64_t bytes, std::span<const Unit> units) {
-  const Unit* unit = &units.back();
-  while (bytes % static_cast<int64_t>(unit->size) != 0) --unit;
-  return fmt::format("{}{}", bytes / static_cast<int64_t>(unit->size), unit->name);
 }
 
 int parse_count(const std::string& text, char letter, const std::string& name) {
@@ -77,43 +70,45 @@ double memory_within_ulimit() {
 
 /// A lower bound on the number of vectors that this rank keeps in host memory.
 int64_t min_host_vectors(const Case& config, const exchange::Placement& placement, const topology::Graph& graph) {
-  const bool has_codec = split_argument(config.operation).has_argument;
-  int64_t vectors = 1 + (has_codec ? 2 * config.workers : 0);  // the input sequence; a codec's reference
-  if (config.memory == "device") return vectors;
-  const bool only_sends = config.operation == "exchange" || config.operation == kOverlap;
-  vectors += (only_sends || is_all_reduce(config.operation) ? 1 : 2) * placement.local();  // sources, results
+  const OperationEntry& entry = find_operation(config.operation);
+  int64_t vectors = 1 + (config.has_codec() ? 2 * config.workers : 0);  // the input sequence; a codec's reference
+  if (config.on_device()) return vectors;
+  vectors += entry.vectors_per_worker * placement.local();
+  if (entry.graphs == Graphs::complete) return vectors;  // it receives slices
+
+  const bool packs_all_edges = config.is_baseline() && entry.baseline.edges == NeighbourAlltoallv::Edges::all;
+  const int per_edge = packs_all_edges ? 2 : entry.vectors_per_edge;
   std::set<int> remote_senders;
   for (const auto& [from, to] : graph.edges()) {
     if (!placement.hosts(to)) continue;
-    if (config.operation == "relay_sum" || (config.is_baseline() && config.operation == "gossip"))
-      vectors += 2;
-    else if (!placement.hosts(from))
-      remote_senders.insert(from);
+    vectors += per_edge;
+    if (per_edge == 0 && !placement.hosts(from)) remote_senders.insert(from);
   }
   const bool reads_in_place = !config.is_baseline() && exchange::uses_arena(config.transport);
-  const bool copies_vectors = !reads_in_place && !has_codec && !is_all_reduce(config.operation);
-  return vectors + (copies_vectors ? std::ssize(remote_senders) : 0);
+  return vectors + (reads_in_place || config.has_codec() ? 0 : std::ssize(remote_senders));
 }
 
 }  // namespace
 
-std::string Case::heading() const {
-  return fmt::format("{}/n{}/r{}/{}/{}", topology, workers, ranks, memory, transport);
+bool Case::differs_only_in_size(Case other) const {
+  other.bytes = bytes;
+  return other == *this;
 }
-std::string Case::name() const { return fmt::format("{}/{}/{}", heading(), operation, exact_size(bytes, kSizes)); }
 
-std::string Case::label() const {
-  const std::string decimal = exact_size(bytes, kSizes), binary = exact_size(bytes, kBinarySizes);
-  return fmt::format("{}/{}", operation, binary.size() <= decimal.size() ? binary : decimal);
+std::string Case::name() const {
+  std::string size = size_text(bytes);
+  std::erase(size, ' ');
+  return fmt::format("{}/n{}/r{}/{}/{}/{}/{}", topology, workers, ranks, memory, transport, operation, size);
 }
 
 topology::Topology Case::make_topology() const {
   const std::size_t at = topology.rfind('@');
   return at == std::string::npos ? topology::make_topology(topology, workers)
-                                 : topology::make_topology(topology.substr(0, at), workers, topology.substr(at + 1));
+                                 : topology::make_topology(graph_name(), workers, topology.substr(at + 1));
 }
 
 std::string graph_checksum(const topology::Topology& topology) {
+  if (topology.name == "complete") return fmt::format("{:016x}", topology.workers);  // without listing all pairs
   uint64_t sum = 0;
   for (const topology::Graph& graph : topology.graphs) {
     const auto& edges = graph.edges();
@@ -155,100 +150,14 @@ std::vector<int64_t> parse_sizes(const std::string& text) {
   return sizes;
 }
 
-std::vector<Case> expand_cases(const Axes& axes) {
-  std::vector<int64_t> sizes;
-  for (const std::string& text : axes.sizes)
-    for (const int64_t bytes : parse_sizes(text)) sizes.push_back(bytes);
-  std::vector<Case> cases;
-  for (const int workers : axes.workers)
-    for (const int ranks : axes.ranks)
-      for (const std::string& memory : axes.memory)
-        for (const std::string& topology : axes.topologies)
-          for (const std::string& transport : axes.transports)
-            for (const std::string& operation : axes.operations)
-              for (const int64_t size : sizes) {
-                Case config{is_all_reduce(operation) ? "complete" : topology,
-                            workers,
-                            ranks,
-                            memory,
-                            transport,
-                            operation,
-                            size};
-                if (axes.has_default_workers)
-                  config.workers = topology::fixed_size(topology.substr(0, topology.rfind('@'))).value_or(workers);
-                if (std::ranges::find(cases, config.name(), &Case::name) == cases.end()) cases.push_back(config);
-              }
-  // Keep the rows of one heading together.
-  std::stable_partition(cases.begin(), cases.end(),
-                        [](const Case& config) { return !is_all_reduce(config.operation); });
-  return cases;
-}
-
-std::vector<Case> survey_cases(int ranks, const std::string& memory) {
-  using Names = std::vector<std::string>;
-  // With a codec or on the complete graph, each rank's memory grows with the number of all workers.
-  constexpr int kMaxCostlyWorkers = 32;
-  const int workers = std::max(Case().workers, ranks);
-  const int capped_workers = std::min(workers, kMaxCostlyWorkers);
-  const bool on_device = memory == "device";
-  // CUDA-aware MPI may crash on device memory in neighbour collectives, so only `auto` uses those.
-  const Names transports = on_device ? Names{"mpi", "nccl"} : Names{"auto"};
-
-  std::vector<Case> cases;
-  const auto add = [&](Axes axes) {
-    axes.memory = {memory};
-    for (const Case& config : expand_cases(axes))
-      if (std::ranges::find(cases, config.name(), &Case::name) == cases.end()) cases.push_back(config);
-  };
-  const auto make_axes = [&](const std::string& topology, int count, const Names& operations) {
-    return Axes{.topologies = {topology},
-                .workers = {count},
-                .ranks = {std::min(count, ranks)},
-                .transports = transports,
-                .operations = operations};
-  };
-
-  Axes by_size = make_axes("ring", workers, {"gossip", "all_reduce", "all_reduce_library"});
-  by_size.sizes = {"4B", "4KB", "64KB", "1MB", "16MB"};
-  add(by_size);
-  by_size.operations = {"gossip"};
-  by_size.transports = on_device ? Names{"auto"} : Names{"neighbours", "mpi", kBaseline};
-  add(by_size);
-
-  add(make_axes("ring", workers, {"exchange", "push_sum"}));
-  add(make_axes("social_network", *topology::fixed_size("social_network"), {"gossip"}));
-  add(make_axes("binary_tree", workers, {"gossip", "relay_sum"}));
-  add(make_axes("exponential", workers, {"gossip"}));
-  add(make_axes("complete", capped_workers, {"gossip"}));
-  if (!on_device) {
-    Axes overlap = make_axes("ring", workers, {"exchange", kOverlap});
-    overlap.transports = {"neighbours", "mpi"};
-    add(overlap);
+std::string size_text(int64_t bytes) {
+  std::string shortest;
+  for (const Unit& unit : kPrintedSizes) {
+    const auto size = static_cast<int64_t>(unit.size);
+    const std::string text = fmt::format("{} {}", bytes / size, unit.name);
+    if (bytes % size == 0 && (shortest.empty() || text.size() < shortest.size())) shortest = text;
   }
-
-  const std::pair<const char*, const char*> schemes[] = {
-      {"ring", "gossip"}, {"binary_tree", "relay_sum"}, {"complete", "all_reduce"}};
-  for (const auto& [topology, operation] : schemes) {
-    const Names operations = with_codecs(operation);
-    if (operations.size() == 1) continue;
-    add(make_axes(topology, capped_workers, operations));
-    // One rank shows the computation alone. A device has no phase times, so its codec times come from these rows.
-    add({.topologies = {topology},
-         .workers = {capped_workers},
-         .operations = on_device ? operations : Names{operation}});
-  }
-
-  Names headings;  // in the order of their first rows
-  for (const Case& config : cases) headings.push_back(config.heading());
-  std::ranges::stable_sort(cases, {},
-                           [&](const Case& config) { return std::ranges::find(headings, config.heading()); });
-  return cases;
-}
-
-std::vector<int> choose_ranks(int count, int launched, bool is_spread) {
-  std::vector<int> ranks;
-  for (int k = 0; k < count; ++k) ranks.push_back(is_spread ? static_cast<int>(int64_t{k} * launched / count) : k);
-  return ranks;
+  return shortest;
 }
 
 void validate_case(const Case& config, int launched) {
@@ -256,23 +165,19 @@ void validate_case(const Case& config, int launched) {
           launched);
   exchange::Placement(config.workers, config.ranks, 0);
   if (config.memory != "host" && config.memory != "device") fail_unknown("memory", config.memory, {"host", "device"});
-  const std::string no_device = config.memory == "device" ? device::why_unusable() : "";
+  const std::string no_device = config.on_device() ? device::why_unusable() : "";
   REQUIRE(no_device.empty(), "cannot use device memory: {}", no_device);
   if (config.is_baseline())
-    REQUIRE(config.memory == "host", "the baseline needs vectors on the host");
+    REQUIRE(!config.on_device(), "the baseline needs vectors on the host");
   else
-    exchange::require_transport(config.transport, config.memory == "device");
-  REQUIRE(!is_all_reduce(config.operation) || config.topology == "complete",
-          "an all-reduce runs on the topology complete, not {}", config.topology);
+    exchange::require_transport(config.transport, config.on_device());
   const topology::Topology topology = config.make_topology();
   require_compatible(config, topology);
-  REQUIRE(config.count() >= topology.lanes || is_all_reduce(config.operation),
-          "{} splits a vector over {} graphs, so it needs at least {} B, not {} B", topology.name, topology.lanes,
-          4 * topology.lanes, config.bytes);
+  REQUIRE(config.count() >= topology.lanes, "{} splits a vector over {} graphs, so it needs at least {} B, not {} B",
+          topology.name, topology.lanes, 4 * topology.lanes, config.bytes);
 }
 
-std::string exceeded_limit(const Case& config, const exchange::Communicator& communicator, Memory memory) {
-  using Edges = NeighbourAlltoallv::Edges;
+std::string exceeded_limit(const Case& config, const exchange::Communicator& communicator) {
   const exchange::Placement placement(config.workers, communicator.size(), communicator.rank());
   const topology::Graph graph = config.make_topology().graph(0);
   const exchange::Communicator& host = communicator.host();
@@ -284,7 +189,7 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
     exchange::agree(communicator, [&] {
       if (config.is_baseline())
         NeighbourAlltoallv::require_sizes(placement, graph, config.count(),
-                                          config.operation == "exchange" ? Edges::between_ranks : Edges::all);
+                                          find_operation(config.operation).baseline.edges);
       const double available = available_memory();
       REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available",
               quantity_text(needed, kSizes), quantity_text(available, kSizes));
@@ -295,7 +200,7 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
   } catch (const Error& limit) {
     return limit.what();
   }
-  return config.is_baseline() ? "" : exchange::why_unavailable(communicator, memory, config.transport);
+  return "";
 }
 
 }  // namespace skewbench::bench_comm

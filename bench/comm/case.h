@@ -1,10 +1,11 @@
-// A benchmark case, its name (ring/n16/r2/host/auto/gossip/1MB), and the checks whether it can run.
+// A benchmark case, its name (ring/n4/r2/host/auto/gossip/1MiB), and the checks whether it can run.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <vector>
 
+#include "comm/codec/codecs.h"
 #include "comm/exchange/transport.h"
 #include "comm/topology/topology.h"
 
@@ -15,17 +16,23 @@ inline constexpr const char* kBaseline = "baseline";
 
 struct Case {
   std::string topology = "ring";  ///< as in `train`, optionally with mixing weights: ring@lazy
-  int workers = 16, ranks = 1;
+  int workers = 1, ranks = 1;
   std::string memory = "host";       ///< or device
   std::string transport = "auto";    ///< from exchange::list_transports(), or kBaseline
-  std::string operation = "gossip";  ///< from list_operations()
-  int64_t bytes = 1'000'000;         ///< size of a worker's vector
+  std::string operation = "gossip";  ///< NAME or NAME:CODEC, with a name from operation_table()
+  int64_t bytes = 1 << 20;           ///< size of a worker's vector
+  int hosts = 1;                     ///< that its ranks are on; it depends on the job, so the name leaves it out
 
-  std::string heading() const;  ///< the name without operation and size
-  std::string label() const;    ///< operation and size for the table, in binary units unless decimal ones are shorter
-  std::string name() const;     ///< always in decimal units
+  bool operator==(const Case&) const = default;
+  bool differs_only_in_size(Case other) const;
+
+  std::string name() const;
   bool is_baseline() const { return transport == kBaseline; }
+  bool on_device() const { return memory == "device"; }
+  bool has_codec() const { return split_argument(operation).has_argument; }
+  codec::Choice codec() const { return codec::Choice(split_argument(operation).argument); }  ///< requires has_codec()
   int64_t count() const { return bytes / 4; }
+  std::string graph_name() const { return topology.substr(0, topology.rfind('@')); }  ///< without the weights
   topology::Topology make_topology() const;
 };
 
@@ -40,28 +47,14 @@ Case parse_case(const std::string& name);
 /// Throws unless the sizes are positive multiples of 4 B.
 std::vector<int64_t> parse_sizes(const std::string& text);
 
-/// expand_cases() returns every combination, with sizes innermost.
-/// all_reduce has no topology and appears once, under `complete`.
-struct Axes {
-  std::vector<std::string> topologies = {"ring"};
-  std::vector<int> workers = {16}, ranks = {1};
-  std::vector<std::string> memory = {"host"}, transports = {"auto"}, operations = {"gossip"}, sizes = {"1MB"};
-  bool has_default_workers = false;  ///< if true, a graph of fixed size sets the number of workers
-};
-std::vector<Case> expand_cases(const Axes& axes);
-
-/// The default cases for `ranks` ranks with vectors in `memory`: sizes, transports, topologies, operations and codecs.
-/// On a device, they time both MPI and NCCL.
-std::vector<Case> survey_cases(int ranks, const std::string& memory);
-
-/// Returns `count` of the `launched` ranks in ascending order, from 0: evenly spaced if `is_spread`, else the first.
-std::vector<int> choose_ranks(int count, int launched, bool is_spread);
+/// Formats a size exactly, as briefly as possible: "4 KiB", "1 MB". So does size_text() of the Python package.
+std::string size_text(int64_t bytes);
 
 /// Throws if the case is invalid with `launched` ranks. Does not communicate.
 void validate_case(const Case& config, int launched);
 
 /// Collective. Returns the limit of MPI or of the machine that a case exceeds, or an empty string.
 /// Allocates no vectors.
-std::string exceeded_limit(const Case& config, const exchange::Communicator& communicator, Memory memory);
+std::string exceeded_limit(const Case& config, const exchange::Communicator& communicator);
 
 }  // namespace skewbench::bench_comm

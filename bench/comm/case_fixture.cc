@@ -21,14 +21,27 @@ int slot_count(const Case& each) {
 
 }  // namespace
 
-CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory, bool may_batch)
-    : config(given), topology(given.make_topology()),
-      placement(given.workers, communicator.size(), communicator.rank()),
-      arena(memory.on_device() || given.is_baseline() ? nullptr : exchange::make_arena(communicator, given.transport)),
-      state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
-      exchange(exchange::make_transport(communicator, state.memory(), given.is_baseline() ? "mpi" : given.transport),
-               placement, topology, meter, state),
-      slots(may_batch ? slot_count(given) : 1), count(given.count()), stride_(round_up(count, kFloatsPerCacheLine)),
+Layout single_tensor_layout(int64_t count) {
+  Layout layout;
+  layout.add("vector", TensorKind::weight, 1, count);
+  return layout;
+}
+
+std::string first_difference(std::span<const float> got, std::span<const float> want) {
+  for (std::size_t k = 0; k < got.size(); k += want.size()) {
+    const std::size_t length = std::min(want.size(), got.size() - k);
+    if (std::memcmp(&got[k], want.data(), 4 * length) == 0) continue;
+    for (std::size_t e = 0; e < length; ++e)
+      if (std::memcmp(&got[k + e], &want[e], 4) != 0)
+        return fmt::format("element {} is {} instead of {}", k + e, got[k + e], want[e]);
+  }
+  return "";
+}
+
+CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& ranks, Memory location, bool may_batch)
+    : WorkerGroup(ranks.handle(), given.make_topology(), given.is_baseline() ? "mpi" : given.transport, location),
+      config(given), slots(may_batch ? slot_count(given) : 1), count(given.count()),
+      all_reduce_bytes(static_cast<std::size_t>(ranks.size())), stride_(round_up(count, kFloatsPerCacheLine)),
       sources_(state.memory(), slots * placement.local() * stride_),
       results_(state.memory(), slots * placement.local() * stride_) {
   sequence_.reserve(static_cast<std::size_t>(stride_ + kPeriod));
@@ -60,6 +73,12 @@ int64_t CaseFixture::copied_bytes() {
   return ceil_div(vectors * config.bytes, std::ssize(topology.graphs));
 }
 
+void CaseFixture::count_message(int from, int to) {
+  exchange::EdgeBytes& bytes = meter.ledger.on(from, to);
+  bytes.payload += config.bytes;
+  if (!placement.hosts(to)) bytes.wire += config.bytes;
+}
+
 std::string CaseFixture::compare(const float* got, const float* want, int64_t period) const {
   std::vector<float> copy;
   if (memory().on_device()) {
@@ -67,14 +86,7 @@ std::string CaseFixture::compare(const float* got, const float* want, int64_t pe
     memory().download(copy.data(), got, 4 * count);
     got = copy.data();
   }
-  for (int64_t k = 0; k < count; k += period) {
-    const int64_t length = std::min(period, count - k);
-    if (std::memcmp(got + k, want, 4 * static_cast<std::size_t>(length)) == 0) continue;
-    for (int64_t e = 0; e < length; ++e)
-      if (std::memcmp(got + k + e, want + e, 4) != 0)
-        return fmt::format("element {} is {} instead of {}", k + e, got[k + e], want[e]);
-  }
-  return "";
+  return first_difference({got, static_cast<std::size_t>(count)}, {want, static_cast<std::size_t>(period)});
 }
 
 }  // namespace skewbench::bench_comm

@@ -8,33 +8,38 @@
 // Each round of a batch has its own set of vectors, called a slot.
 #pragma once
 
+#include <span>
 #include <string>
 #include <vector>
 
 #include "bench/comm/case.h"
-#include "comm/exchange/exchange.h"
+#include "comm/exchange/worker_group.h"
 #include "comm/exchange/worker_vectors.h"
+#include "kernels/base/layout.h"
 #include "kernels/mix/mix.h"
 
 namespace skewbench::bench_comm {
 
-class CaseFixture {
+inline constexpr uint64_t kSeed = 1;  ///< of the codecs
+
+/// Codecs see a vector as one tensor.
+Layout single_tensor_layout(int64_t count);
+
+/// Describes the first element of `got` whose bits differ from `want`, which repeats. Empty if there is none.
+std::string first_difference(std::span<const float> got, std::span<const float> want);
+
+class CaseFixture : public exchange::WorkerGroup {
  public:
-  /// Collective over the case's ranks. Allocates the vectors in `memory`. Without `may_batch` there is one slot.
-  CaseFixture(const Case& given, const exchange::Communicator& communicator, Memory memory, bool may_batch);
+  /// Collective over the case's ranks. Allocates the vectors in `location`. Without `may_batch` there is one slot.
+  CaseFixture(const Case& given, const exchange::Communicator& ranks, Memory location, bool may_batch);
 
   const Case config;
-  const topology::Topology topology;
-  const exchange::Placement placement;
-  exchange::Meter meter;
-  const std::unique_ptr<Arena> arena;  ///< null unless the ranks share memory
-  StateTable state;
-  exchange::Exchange exchange;
   const int slots;
   const int64_t count;         ///< elements of a vector
   double compute_seconds = 0;  ///< duration of the computation that overlaps an exchange
+  /// [rank]: the wire bytes that this rank has sent in all-reduces. The meter does not name their receivers.
+  std::vector<int64_t> all_reduce_bytes;
 
-  Memory memory() const { return exchange.memory(); }
   exchange::VectorOf<float> sources(int slot) { return vectors_in(sources_, slot); }
   exchange::VectorOf<float> results(int slot) { return vectors_in(results_, slot); }
 
@@ -48,6 +53,8 @@ class CaseFixture {
   /// The bytes of other ranks' vectors that the transport copies to this rank in an average round.
   /// Those read in place do not count.
   int64_t copied_bytes();
+  /// Counts one vector from a local worker. Only an operation that bypasses `exchange` needs to.
+  void count_message(int from, int to);
 
   /// Copies the first `floats` of all slots' sources to their results.
   void copy(int64_t floats) { memory().copy(results_.data(), sources_.data(), 4 * floats); }

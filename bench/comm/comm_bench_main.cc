@@ -1,9 +1,10 @@
 // build/bin/comm_bench times the communication rounds of decentralized learning.
 // `skewbench bench comm` starts its ranks.
 //
-//   mpirun -np R comm_bench                                        a summary of this machine
-//   mpirun -np R comm_bench --topologies ring,star --sizes 4:1M:4  every combination of the axes that are named
-//   mpirun -np R comm_bench --case ring/n16/r2/host/auto/gossip/1MB
+//   mpirun -np R comm_bench                                        the default run
+//   mpirun -np R comm_bench --ranks 2,4,8 --sizes 4:1M:4           the same on other ranks and sizes
+//   mpirun -np R comm_bench --operations gossip,relay_sum --topologies ring,star
+//   mpirun -np R comm_bench --case ring/n4/r2/host/auto/gossip/1MiB
 //
 // Ranks that a case does not use sleep. Every round is verified outside the timed region.
 // An incorrect row shows no time and makes every rank exit with 1. See docs/comm_benchmark.md.
@@ -14,15 +15,17 @@
 #include <omp.h>
 
 #include <algorithm>
-#include <cstring>
+#include <exception>
 #include <filesystem>
 #include <fstream>
 #include <map>
-#include <optional>
+#include <memory>
+#include <tuple>
 
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
 #include "bench/comm/measure.h"
+#include "bench/comm/plan.h"
 #include "bench/harness/environment.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/version.h"
@@ -32,85 +35,14 @@ namespace skewbench::bench_comm {
 namespace {
 
 struct CommandLine {
-  Axes axes;
-  std::vector<std::string> cases;
+  Selection selection;
   std::string out;
   Budget budget;
   double timeout = exchange::kTimeout;
-  bool has_axes = false;     ///< other than --memory, which also applies to the survey
-  bool has_started = false;  ///< until this is set, all ranks throw the same errors
 };
 
-void add_timeout(CLI::App& app, double& timeout) {
-  app.add_option("--patience", timeout)->check(CLI::NonNegativeNumber)->group("");  // the former name, hidden
-  app.add_option("--timeout", timeout,
-                 "Abort after this many seconds without progress\non any rank; 0 disables the limit")
-      ->check(CLI::NonNegativeNumber)
-      ->capture_default_str();
-}
-
-void add_options(CLI::App& app, CommandLine& line) {
-  app.option_defaults()->ignore_case();
-  const auto axis = [&](const char* name, auto& values, const std::string& description) {
-    return app.add_option(name, values, description)
-        ->delimiter(',')
-        ->default_str(fmt::format("{}", fmt::join(values, ",")));
-  };
-  axis("--topologies", line.axes.topologies,
-       "Topologies, as in `skewbench list topologies`;\nappend @RULE for other mixing weights")
-      ->transform([](const std::string& name) { return topology::listed_name(name); });
-  axis("--workers", line.axes.workers, "Worker counts");
-  axis("--ranks", line.axes.ranks, "Rank counts, up to the number started");
-  axis("--sizes", line.axes.sizes,
-       "Vector sizes per worker, or MIN:MAX[:FACTOR] as\nin 4:16M:4; 1MB is 10^6 bytes, 1M or 1MiB 2^20");
-  axis("--transports", line.axes.transports, "Transports, listed below")->transform(in_lower_case);
-  axis("--operations", line.axes.operations, "Operations, listed below")->transform(in_lower_case);
-  axis("--memory", line.axes.memory, "Location of the vectors: host, device")->transform(place_name);
-  app.add_option("--case", line.cases,
-                 "Rerun a row by its name; may be repeated. The\noptions above add rows, and do not change it");
-  app.add_option("--seconds", line.budget.seconds, "Time budget per row, including inputs and checks")
-      ->check(CLI::PositiveNumber)
-      ->capture_default_str();
-  app.add_option("--iterations", line.budget.iterations,
-                 "Time this many single rounds per row, or periods\nof a changing graph; p99 needs 100 rounds")
-      ->check(CLI::Range(1, 100'000'000).description("POSITIVE"));
-  app.add_option("--out", line.out,
-                 "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
-  add_timeout(app, line.timeout);
-
-  std::string footer = "Transports:\n";
-  const auto list = [&](const Named& each) { footer += two_columns("  " + each.name, each.description, 14); };
-  std::ranges::for_each(exchange::list_transports(), list);
-  list({kBaseline, "Plain MPI_Neighbor_alltoallv, for comparison (host only)"});
-  footer += "\nOperations:\n";
-  std::ranges::for_each(list_operations(), list);
-  app.footer(footer);
-}
-
-/// Parses --timeout early, because the watchdog starts before MPI.
-/// Errors are left to the full parse, which reports them once.
-double parse_timeout(int argc, char** argv) {
-  double timeout = exchange::kTimeout;
-  CLI::App app;
-  app.set_help_flag();
-  app.allow_extras();
-  add_timeout(app, timeout);
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::ParseError&) {
-  }
-  return timeout;
-}
-
-/// Whether --memory or a case may name the device. This must be known before MPI starts, and so before parsing.
-bool may_use_gpu(int argc, char** argv) {
-  return std::any_of(argv + 1, argv + argc, [](const char* word) {
-    return strcasestr(word, "device") || strcasestr(word, "gpu") || strcasestr(word, "cuda");
-  });
-}
-
 /// Rejoins codec parameters that were split at their commas, such as "gossip:qsgd:levels=3" and "norm=two".
-void join_parameters(std::vector<std::string>& names) {
+std::vector<std::string> join_parameters(const std::vector<std::string>& names) {
   std::vector<std::string> joined;
   for (const std::string& name : names) {
     if (!joined.empty() && name.find('=') < name.find(':'))
@@ -118,7 +50,140 @@ void join_parameters(std::vector<std::string>& names) {
     else
       joined.push_back(name);
   }
-  names = joined;
+  return joined;
+}
+
+std::string help_footer() {
+  std::string footer = "Transports:\n";
+  const auto list = [&](const std::string& name, const std::string& description) {
+    footer += two_columns("  " + name, description, 14);
+  };
+  for (const Named& each : exchange::list_transports()) list(each.name, each.description);
+  list(kBaseline, "Plain MPI_Neighbor_alltoallv, for comparison (host only)");
+  footer += "\nOperations:\n";
+  for (const OperationEntry& entry : operation_table()) list(entry.name, entry.description);
+  return footer;
+}
+
+/// Throws CLI::ParseError, also for --help, or Error.
+void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
+  Selection& selection = line.selection;
+  std::vector<std::string> sizes, cases;
+  const auto positive = CLI::Range(1, 100'000'000).description("POSITIVE");
+  app.option_defaults()->ignore_case();
+  app.set_version_flag("--version", std::string("skewbench ") + kVersion);
+  const auto axis = [&](const char* name, auto& values, const std::string& description) {
+    return app.add_option(name, values, description)->delimiter(',');
+  };
+  axis("--operations", selection.operations, "Operations, listed below; gossip if only\n--topologies is given")
+      ->transform(in_lower_case);
+  axis("--topologies", selection.topologies,
+       "Topologies, as in `skewbench list topologies`;\nappend @RULE for other mixing weights")
+      ->transform([](const std::string& name) { return topology::listed_name(name); });
+  axis("--sizes", sizes,
+       "Vector sizes per worker, or MIN:MAX[:FACTOR] as\nin 4:16M:4; 1MB is 10^6 bytes, 1M or 1MiB 2^20");
+  axis("--transports", selection.transports, "Transports, listed below")->transform(in_lower_case);
+  axis("--workers", selection.workers, "Worker counts; by default one per rank, or as\nmany as the graph needs")
+      ->check(positive);
+  axis("--ranks", selection.ranks, "Rank counts, up to the number started")->check(positive);
+  axis("--memory", selection.memory, "Location of the vectors: host (default), device")->transform(place_name);
+  app.add_flag("--quick", selection.is_quick)->group("");  // `skewbench bench comm` has the help text
+  app.add_option("--case", cases, "Rerun a row by its name, instead of the options\nabove; may be repeated");
+  app.add_option("--seconds", line.budget.seconds, "Time budget per row, including inputs and checks")
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
+  app.add_option("--iterations", line.budget.iterations,
+                 "Time this many single rounds per row, or periods\nof a changing graph; p99 needs 100 rounds")
+      ->check(positive);
+  app.add_option("--out", line.out,
+                 "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
+  app.add_option("--timeout", line.timeout,
+                 "Abort after this many seconds without progress\non any rank; 0 disables the limit")
+      ->check(CLI::NonNegativeNumber)
+      ->capture_default_str();
+  app.footer(help_footer());
+  app.parse(argc, argv);
+
+  for (const char* name :
+       {"--operations", "--topologies", "--sizes", "--transports", "--workers", "--ranks", "--memory"})
+    REQUIRE(cases.empty() || app.count(name) == 0, "--case names a whole row, so it cannot be combined with {}", name);
+  for (const std::string& name : cases) selection.cases.push_back(parse_case(name));
+  for (const std::string& text : sizes)
+    for (const int64_t bytes : parse_sizes(text)) selection.sizes.push_back(bytes);
+  selection.operations = join_parameters(selection.operations);
+}
+
+/// The ranks that were started, and this rank's GPU if a case needs it.
+struct Job {
+  const exchange::Communicator& all;
+  const harness::Cores cores = harness::count_cores(all.handle());
+  std::unique_ptr<device::Queue> queue{};
+
+  Memory memory(const Case& config) const { return config.on_device() ? Memory(*queue) : Memory(); }
+
+  /// Collective. The ranks of the case run `action`, which gets their host names too. The others sleep meanwhile.
+  template <class Action>
+  void run_on_ranks_of(const Case& config, Action action) const {
+    const std::vector<int> ranks = choose_ranks(config, cores.hosts);
+    std::vector<std::string> hosts;
+    for (const int rank : ranks) hosts.push_back(cores.hosts[static_cast<std::size_t>(rank)]);
+    const int group = std::ranges::binary_search(ranks, all.rank()) ? 0 : MPI_UNDEFINED;
+    run_in_groups(all, group, [&](const exchange::Communicator& some) { action(some, hosts); });
+  }
+};
+
+/// The rows to measure, and why other combinations are impossible.
+struct Plan {
+  std::vector<Row> rows;
+  std::vector<std::string> dropped;  ///< each reason once
+
+  /// Drops the rows for which `why_not(case)` is not empty. Throws the first reason if no row is left.
+  template <class WhyNot>
+  void drop(WhyNot why_not) {
+    std::erase_if(rows, [&](const Row& row) {
+      const std::string reason = why_not(row.config);
+      if (!reason.empty() && std::ranges::count(dropped, reason) == 0) dropped.push_back(reason);
+      return !reason.empty();
+    });
+    REQUIRE(!rows.empty(), "{}", dropped.at(0));
+  }
+};
+
+/// Collective. Returns the valid cases. Throws if there is none, or if the ranks disagree.
+Plan plan_valid_rows(const Selection& selection, const Job& job) {
+  Plan plan;
+  uint64_t seen = 0;
+  exchange::agree(job.all, [&] {
+    for (const Case& config : plan_cases(selection, job.cores.hosts)) plan.rows.push_back({config});
+    plan.drop([&](const Case& config) -> std::string {
+      try {
+        validate_case(config, job.all.size());
+      } catch (const Error& error) {
+        return error.what();
+      }
+      const std::string identity = config.name() + graph_checksum(config.make_topology());
+      seen = seen * 31 + fingerprint(std::as_bytes(std::span(identity)));
+      return "";
+    });
+  });
+  REQUIRE(exchange::is_same_on_all_ranks(job.all, seen),
+          "the ranks see different edges: is every edge list the same file for all of them?");
+  return plan;
+}
+
+/// Collective. Drops the rows whose ranks cannot use their transport, such as NCCL on a shared GPU.
+void drop_unavailable_transports(Plan& plan, const Job& job) {
+  std::map<std::tuple<std::string, std::string, int, int>, std::string> reasons;
+  plan.drop([&](const Case& config) {
+    const auto [known, is_new] = reasons.try_emplace({config.transport, config.memory, config.ranks, config.hosts});
+    std::string& reason = known->second;
+    if (!is_new || config.is_baseline()) return reason;
+    job.run_on_ranks_of(config, [&](const exchange::Communicator& some, const std::vector<std::string>&) {
+      reason = exchange::why_unavailable(some, job.memory(config), config.transport);
+    });
+    exchange::broadcast(job.all, reason, /*root=*/0);
+    return reason;
+  });
 }
 
 /// Collective. Returns the attributes of the result file (docs/schema.md).
@@ -136,47 +201,19 @@ harness::Columns describe(const exchange::Communicator& communicator, const harn
   return attributes;
 }
 
-void print_heading(const harness::Columns& attributes) {
+void print_heading(const harness::Columns& attributes, const Plan& plan) {
   std::map<std::string, harness::Value> known(attributes.begin(), attributes.end());
   const auto text = [&](const char* name) { return std::get<std::string>(known.at(name)); };
-  fmt::print("# {}, {} cores; {}\n# ranks on {}; vectors on: {}\n", text("cpu"), text("cores"),
-             text("mpi").substr(0, text("mpi").find(',')), text("placement"), text("device"));
+  print_comment(
+      fmt::format("{}, {} cores; {}", text("cpu"), text("cores"), text("mpi").substr(0, text("mpi").find(','))));
+  print_comment(fmt::format("ranks on {}; vectors on: {}", text("placement"), text("device")));
   if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
-    fmt::print("# from the first rank to the last: latency {}, bandwidth {}\n", quantity_text(latency, kTimes),
-               quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds));
-  if (!text("network").empty()) fmt::print("# links between the hosts: {}\n", text("network"));
-}
-
-/// Creates the rows and marks invalid cases as SKIPPED. Throws if the ranks disagree or if no case is valid.
-std::vector<Row> plan_rows(const std::vector<Case>& cases, const exchange::Communicator& communicator) {
-  std::vector<Row> rows;
-  uint64_t seen = 0;
-  for (const Case& each : cases) {
-    Row& row = rows.emplace_back(Row{each});
-    const auto see = [&](const auto& values) { seen = seen * 31 + fingerprint(std::as_bytes(std::span(values))); };
-    try {
-      validate_case(each, communicator.size());
-      see(graph_checksum(each.make_topology()));
-    } catch (const Error& error) {
-      row.verdict = "SKIPPED";
-      row.reason = error.what();
-      see(row.reason);
-    }
-  }
-  REQUIRE(exchange::is_same_on_all_ranks(communicator, seen),
-          "the ranks see different edges: is every edge list the same file for all of them?");
-  REQUIRE(std::ranges::any_of(rows, [](const Row& row) { return row.verdict == "PASSED"; }), "{}", rows.at(0).reason);
-  return rows;
-}
-
-/// Collective over all ranks. Those that are not among `ranks` sleep until the others are done.
-void run_row(Row& row, const exchange::Communicator& all, const std::vector<int>& ranks,
-             const std::vector<std::string>& all_hosts, Memory memory, Budget budget) {
-  std::vector<std::string> hosts;
-  for (const int rank : ranks) hosts.push_back(all_hosts[static_cast<std::size_t>(rank)]);
-  const int group = std::ranges::binary_search(ranks, all.rank()) ? 0 : MPI_UNDEFINED;
-  run_in_groups(all, group,
-                [&](const exchange::Communicator& some) { row = measure(row.config, some, hosts, memory, budget); });
+    print_comment(fmt::format("from the first rank to the last: latency {}, bandwidth {}",
+                              quantity_text(latency, kTimes),
+                              quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds)));
+  if (!text("network").empty()) print_comment("links between the hosts: " + text("network"));
+  for (const std::string& reason : plan.dropped) print_comment("dropped: " + reason);
+  print_legend(plan.rows.front().config);
 }
 
 /// Collective. Measures the links between the hosts and writes them beside the result.
@@ -191,73 +228,66 @@ std::string record_network(const exchange::Communicator& all, const harness::Cor
   return name;
 }
 
-/// Appends a warning to the network file `name` beside `stem`, if there is one and any row is NOISY.
+/// Appends a warning to the network file `name` beside `stem`, if there is one and any row was disturbed.
 void mark_noisy_network(const std::string& stem, const std::string& name, const std::vector<Row>& rows) {
-  const auto noisy = std::ranges::find_if(rows, [](const Row& row) { return row.verdict == "NOISY"; });
+  const auto noisy = std::ranges::find_if(rows, [](const Row& row) { return row.has_times() && !row.reason.empty(); });
   if (name.empty() || noisy == rows.end()) return;
   std::ofstream file(std::filesystem::path(stem).replace_filename(name), std::ios::app);
   file << "# These figures are unreliable, because the run was disturbed: " << noisy->reason << ".\n";
 }
 
-/// Whether two cases differ only in their size.
-bool is_same_series(const Case& a, const Case& b) { return a.heading() == b.heading() && a.operation == b.operation; }
-
-/// Returns false on every rank if any row is INCORRECT, MISTRUSTED or FAILED.
-bool run(CommandLine& line, const exchange::Communicator& communicator, const std::string& argv) {
-  join_parameters(line.axes.operations);
-  std::vector<Case> cases;
-  for (const std::string& name : line.cases) cases.push_back(parse_case(name));
-  if (line.has_axes)
-    for (const Case& each : expand_cases(line.axes)) cases.push_back(each);
-  const bool is_survey = cases.empty();
-  if (is_survey)
-    for (const std::string& memory : line.axes.memory)
-      for (const Case& each : survey_cases(communicator.size(), memory)) cases.push_back(each);
-  std::vector<Row> rows = plan_rows(cases, communicator);
-  exchange::agree(communicator, [&] {
-    if (communicator.rank() == 0 && !line.out.empty()) harness::require_unused_name(line.out);
-  });
-
-  std::unique_ptr<device::Queue> queue;
-  if (std::ranges::any_of(rows,
-                          [](const Row& row) { return row.config.memory == "device" && row.verdict == "PASSED"; })) {
-    device::select(communicator.host().rank());
-    queue = std::make_unique<device::Queue>();
+/// Collective. Measures, prints and saves the rows. `results` may be null.
+void measure_rows(std::vector<Row>& rows, const Job& job, Budget budget, harness::Results* results) {
+  auto block = rows.begin();  // the first row of the current series of sizes
+  for (auto row = rows.begin(); row != rows.end(); ++row) {
+    const Case config = row->config;
+    job.run_on_ranks_of(config, [&](const exchange::Communicator& some, const std::vector<std::string>& hosts) {
+      *row = measure(config, some, hosts, job.memory(config), budget);
+    });
+    if (job.all.rank() != 0) continue;
+    if (row == block) print_block_heading(*row);
+    if (const auto next = row + 1; next == rows.end() || !config.differs_only_in_size(next->config)) {
+      row->fit = fit_series({block, next});
+      block = next;
+    }
+    print_row(*row);
+    if (results) results->add(row->columns());
   }
-  const harness::Cores cores = harness::count_cores(communicator.handle());
-  harness::Columns attributes = describe(communicator, cores, queue ? device::properties().name : "host", argv);
-  const std::string network = line.out.empty() ? "" : record_network(communicator, cores, line.out);
+}
+
+/// Returns false on every rank if any row is incorrect, invalid or has failed.
+/// Sets `has_started` before the first row. Until then, all ranks throw the same errors.
+bool run(const CommandLine& line, const exchange::Communicator& all, const std::string& argv, bool& has_started) {
+  Job job{all};
+  Plan plan = plan_valid_rows(line.selection, job);
+  exchange::agree(all, [&] {
+    if (all.rank() == 0 && !line.out.empty()) harness::require_unused_name(line.out);
+  });
+  if (std::ranges::any_of(plan.rows, &Case::on_device, &Row::config)) {
+    device::select(all.host().rank());
+    job.queue = std::make_unique<device::Queue>();
+  }
+  drop_unavailable_transports(plan, job);
+
+  harness::Columns attributes = describe(all, job.cores, job.queue ? device::properties().name : "host", argv);
+  const std::string network = line.out.empty() ? "" : record_network(all, job.cores, line.out);
   attributes.emplace_back("network", network);
-  std::optional<harness::Results> results;
-  exchange::agree(communicator, [&] {
-    if (communicator.rank() == 0 && !line.out.empty()) results.emplace(line.out, attributes);
+  attributes.emplace_back("dropped", fmt::format("{}", fmt::join(plan.dropped, "; ")));
+  std::unique_ptr<harness::Results> results;
+  exchange::agree(all, [&] {
+    if (all.rank() == 0 && !line.out.empty()) results = std::make_unique<harness::Results>(line.out, attributes);
   });
-  line.has_started = true;
-  if (communicator.rank() == 0) print_heading(attributes);
-  Table table;
-  int has_failed = 0;
-  auto series = rows.begin();  // the first row of the current series
-  for (auto next = rows.begin(); next != rows.end();) {
-    Row& row = *next++;
-    if (row.verdict == "PASSED") {
-      // On the first ranks of a large job, the survey's small cases would never leave the first host.
-      const std::vector<int> ranks = choose_ranks(row.config.ranks, communicator.size(), /*is_spread=*/is_survey);
-      run_row(row, communicator, ranks, cores.hosts, row.config.memory == "device" ? Memory(*queue) : Memory(),
-              line.budget);
-    }
-    has_failed |= !row.has_times() && row.verdict != "SKIPPED";
-    if (communicator.rank() != 0) continue;
-    if (next == rows.end() || !is_same_series(row.config, next->config)) {
-      row.fit = fit_series({series, next});
-      series = next;
-    }
-    table.print(row);
-    if (results) results->add(row.columns());
-  }
+
+  has_started = true;
+  if (all.rank() == 0) print_heading(attributes, plan);
+  measure_rows(plan.rows, job, line.budget, results.get());
   if (results) results->finish();
-  mark_noisy_network(line.out, network, rows);
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &has_failed, 1, MPI_INT, MPI_MAX, communicator.handle()));
-  return !has_failed;
+  mark_noisy_network(line.out, network, plan.rows);
+  // Rank 0 takes part in every row.
+  int is_good =
+      std::ranges::all_of(plan.rows, [](const Row& row) { return row.has_times() || row.status == Status::skipped; });
+  MPI_CALL(MPI_Bcast(&is_good, 1, MPI_INT, 0, all.handle()));
+  return is_good;
 }
 
 }  // namespace
@@ -267,30 +297,30 @@ int main(int argc, char** argv) {
   using namespace skewbench;
   H5dont_atexit();
   omp_set_num_threads(1);
-  bench_comm::CommandLine line;
+  // The watchdog and the GPU must be set up with MPI. An error waits until then, so that only one rank reports it.
   CLI::App app("Verifies and times the communication rounds of decentralized learning.", "comm_bench");
-  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
+  bench_comm::CommandLine line;
+  std::exception_ptr parse_error;
   try {
-    const exchange::MpiSession session(&argc, &argv, bench_comm::parse_timeout(argc, argv),
-                                       bench_comm::may_use_gpu(argc, argv));
-    const exchange::Communicator communicator;
-    line.axes.ranks = {communicator.size()};
-    line.axes.workers = {std::max(line.axes.workers.front(), communicator.size())};  // each rank needs a worker
-    bench_comm::add_options(app, line);
+    bench_comm::parse(app, argc, argv, line);
+  } catch (const std::exception&) {
+    parse_error = std::current_exception();
+  }
+  try {
+    const exchange::MpiSession session(&argc, &argv, line.timeout, !parse_error && line.selection.uses_device());
+    const exchange::Communicator all;
+    bool has_started = false;
     try {
-      app.parse(argc, argv);
-      for (const char* axis : {"--topologies", "--workers", "--ranks", "--sizes", "--transports", "--operations"})
-        line.has_axes |= app.count(axis) > 0;
-      line.axes.has_default_workers = app.count("--workers") == 0;
-      return bench_comm::run(line, communicator, fmt::format("{}", fmt::join(argv, argv + argc, " "))) ? 0 : 1;
+      if (parse_error) std::rethrow_exception(parse_error);
+      return bench_comm::run(line, all, fmt::format("{}", fmt::join(argv, argv + argc, " ")), has_started) ? 0 : 1;
     } catch (const CLI::ParseError& error) {
-      return communicator.rank() == 0 ? app.exit(error) : error.get_exit_code();
+      return all.rank() == 0 ? app.exit(error) : error.get_exit_code();
     } catch (const std::exception& error) {
-      if (!line.has_started) {
-        if (communicator.rank() == 0) fmt::print(stderr, "comm_bench: {}\n", error.what());
+      if (!has_started) {
+        if (all.rank() == 0) fmt::print(stderr, "comm_bench: {}\n", error.what());
         return 1;
       }
-      fmt::print(stderr, "comm_bench: rank {}: {}\n", communicator.rank(), error.what());
+      fmt::print(stderr, "comm_bench: rank {}: {}\n", all.rank(), error.what());
       exchange::abort_all_ranks();
     }
   } catch (const std::exception& error) {

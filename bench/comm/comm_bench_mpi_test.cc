@@ -12,23 +12,29 @@
 
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
+#include "bench/comm/plan.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
 namespace skewbench::bench_comm::comm_bench_mpi_test {
 
 const exchange::Communicator& all() { return *exchange::test_communicator(); }
 
+/// Returns the host names of `ranks` ranks.
+std::vector<std::string> host_names(int ranks, int per_host) {
+  std::vector<std::string> hosts;
+  for (int rank = 0; rank < ranks; ++rank) hosts.push_back(std::to_string(rank / per_host));
+  return hosts;
+}
+
 Row row_of(const std::string& topology, const std::string& transport, const std::string& operation, int64_t bytes,
-           const MakeOperation& make = make_operation) {
-  Case each{
-      .topology = topology, .ranks = all().size(), .transport = transport, .operation = operation, .bytes = bytes};
+           const Implementations& implementations = {}) {
+  const Case each{topology, /*workers=*/16, all().size(), "host", transport, operation, bytes};
   validate_case(each, all().size());
-  return measure(each, all(), std::vector<std::string>(static_cast<std::size_t>(all().size()), "here"), Memory(),
-                 {.seconds = 1e-6}, make);
+  return measure(each, all(), host_names(all().size(), all().size()), Memory(), {.seconds = 1e-6}, implementations);
 }
 
 void expect_passed(const Row& row) {
-  EXPECT_TRUE(row.has_times()) << row.config.name() << ": " << row.reason;
+  EXPECT_TRUE(row.status == Status::passed || row.status == Status::noisy) << row.config.name() << ": " << row.reason;
   EXPECT_GT(row.seconds.minimum, 0);
   EXPECT_GT(row.load.payload, 0) << row.config.name();
   EXPECT_EQ(row.load.wire > 0, all().size() > 1) << row.config.name();
@@ -139,6 +145,39 @@ TEST(Operations, MatchTheirReferencesInLowPrecision) {
   }
 }
 
+TEST(Codecs, MatchTheirScalarReferences) {
+  if (all().size() != 1) return;
+  std::vector<std::string> names = {"qsgd:levels=3,bucket=64,norm=two,estimate=contractive", "ternary:clip=0",
+                                    "random_k:share=0.3,estimate=unbiased"};
+  for (const codec::Description& each : codec::list_codecs()) names.push_back(each.name);
+  for (const std::string& name : names) {
+    const codec::Choice choice(name);
+    ASSERT_TRUE(find_codec_reference(choice)) << name << " has no reference in bench/comm/codec_check.cc";
+    for (const int64_t count : {1, 5001})
+      EXPECT_EQ(check_codec(choice, count, find_codec_reference(choice)).mismatch, "") << name;
+  }
+}
+
+TEST(Codecs, HaveTheErrorsThatTheoryPredicts) {
+  if (all().size() != 1) return;
+  const auto error_of = [](const char* name) { return check_codec(codec::Choice(name), 50'000, nullptr).error; };
+  EXPECT_EQ(error_of("none"), 0);
+  EXPECT_NEAR(error_of("sign"), std::sqrt(1 - 2 / M_PI), 0.01);
+  EXPECT_NEAR(error_of("random_k:share=0.75"), 0.5, 0.01);
+}
+
+TEST(Codecs, AreCorrectOnlyIfAReferenceAgrees) {
+  const auto row_with = [](CodecReference reference) {
+    return row_of("ring", "auto", "gossip:sign", kBytes, {.codec_reference = [=](const auto&) { return reference; }});
+  };
+  const Row unverified = row_with(nullptr);
+  EXPECT_EQ(unverified.status, Status::unverified);
+  EXPECT_GT(unverified.codec_error, 0);
+  const Row wrong = row_with([](const CodecInput& in) { return std::vector<float>(in.x.size(), 42); });
+  EXPECT_EQ(wrong.status, Status::incorrect);
+  EXPECT_TRUE(wrong.reason.ends_with("instead of 42")) << wrong.reason;
+}
+
 TEST(Operations, SupportPhasesAndLanes) {
   expect_passed(row_of("exponential_one_peer", "auto", "gossip", kBytes));
   expect_passed(row_of("base:3", "auto", "gossip", kBytes));
@@ -153,7 +192,31 @@ TEST(Measure, CountsBytes) {
   EXPECT_EQ(row.load.payload, 16 * 2 * kBytes);
   const int ranks = all().size();
   EXPECT_EQ(row.load.wire, ranks == 1 ? 0 : 2 * ranks * kBytes);
-  EXPECT_NEAR(row.bandwidth * row.seconds.p50, 2 * kBytes, 1e-6);
+  EXPECT_EQ(row.load.busiest_host, 0);
+  EXPECT_DOUBLE_EQ(row.algbw(), kBytes / row.seconds.mean);
+  EXPECT_DOUBLE_EQ(row.busbw(), 2 * row.algbw());
+}
+
+TEST(Measure, AnAllReduceHasTheBusBandwidthOfNcclTestsAtAnySize) {
+  const Row row = row_of("complete", "auto", "all_reduce", 4);
+  EXPECT_DOUBLE_EQ(row.busbw(), row.algbw() * 2 * (16 - 1) / 16);
+}
+
+TEST(Measure, CountsTheBytesThatLeaveTheBusiestHost) {
+  if (all().size() != 8) return;
+  constexpr int64_t kSize = 8 << 10;
+  const auto on_two_hosts = [](const char* topology, const char* operation) {
+    const Case each{topology, /*workers=*/8, /*ranks=*/8, "host", "mpi", operation, kSize, /*hosts=*/2};
+    return measure(each, all(), host_names(8, 4), Memory(), {.iterations = 1});
+  };
+  EXPECT_EQ(on_two_hosts("ring", "gossip").load.busiest_host, 2 * kSize);
+  EXPECT_EQ(on_two_hosts("star", "exchange").load.busiest_host, 4 * kSize);
+  // Each of 4 ranks sends 4 remote ranks an eighth of its vector, and then an eighth of the sum.
+  EXPECT_EQ(on_two_hosts("complete", "all_reduce").load.busiest_host, 4 * kSize);
+  EXPECT_EQ(on_two_hosts("complete", "all_reduce:bf16").load.busiest_host, 2 * kSize);
+  const Row library = on_two_hosts("complete", "all_reduce_library");
+  EXPECT_FALSE(library.load.busiest_host);
+  EXPECT_TRUE(std::isnan(library.limit_share));
 }
 
 TEST(Measure, AllTransportsCountTheSameBytes) {
@@ -168,11 +231,11 @@ TEST(Measure, AllTransportsCountTheSameBytes) {
 
 TEST(Measure, PassingPointersHasNoBandwidthAndNoLimit) {
   const Row in_place = row_of("ring", "shared", "exchange", kBytes);
-  EXPECT_TRUE(std::isnan(in_place.bandwidth) && std::isnan(in_place.limit_share));
+  EXPECT_TRUE(std::isnan(in_place.algbw()) && std::isnan(in_place.busbw()) && std::isnan(in_place.limit_share));
   for (const char* transport : {"mpi", kBaseline}) {
     const Row copied = row_of("ring", transport, "exchange", kBytes);
     EXPECT_EQ(copied.load.touched, 2 * copied.load.wire) << transport;
-    EXPECT_EQ(copied.bandwidth > 0, all().size() > 1) << transport;
+    EXPECT_EQ(copied.busbw() > 0, all().size() > 1) << transport;
     EXPECT_EQ(copied.limit_share > 0, all().size() > 1) << transport;
   }
 }
@@ -187,46 +250,67 @@ TEST(Measure, EachOperationTouchesItsOwnBytes) {
 }
 
 TEST(Measure, OverlapComputesDuringTheExchange) {
-  const Row row = row_of("ring", "mpi", kOverlap, kBytes);
+  const Row row = row_of("ring", "mpi", "overlap", kBytes);
   expect_passed(row);
   EXPECT_GE(row.seconds.minimum, row.compute);
   EXPECT_TRUE(row.hidden_share >= 0 && row.hidden_share <= 1) << row.hidden_share;
-  EXPECT_TRUE(std::isnan(row.bandwidth));
+  EXPECT_TRUE(std::isnan(row.busbw()));
 }
 
-TEST(Survey, CoversEverySchemeOnAnyNumberOfRanks) {
+TEST(Plan, TheDefaultRunCoversEverySchemeOverSizes) {
   if (all().size() != 1) return;
-  for (const int ranks : {1, 2, 12, 24, 128}) {
-    std::set<std::string> names, on_most_ranks;
-    const std::vector<Case> cases = survey_cases(ranks, "host");
-    for (const Case& each : cases) {
+  for (const int ranks : {1, 2, 12, 128}) {
+    std::map<std::string, int> sizes;  // [series on the most ranks]
+    const std::vector<Case> cases = plan_cases({}, host_names(ranks, 16));
+    for (Case each : cases) {
       EXPECT_NO_THROW(validate_case(each, ranks)) << each.name();
-      EXPECT_TRUE(names.insert(each.name()).second) << each.name();
-      if (each.ranks >= std::min(ranks, 32)) on_most_ranks.insert(each.topology + "/" + each.operation);
+      EXPECT_EQ(std::ranges::count(cases, each), 1) << each.name();
+      EXPECT_EQ(each.hosts, (ranks + 15) / 16) << each.name();
+      if (each.ranks >= std::min(ranks, 32)) ++sizes[each.topology + "/" + each.transport + "/" + each.operation];
+      each.operation = split_argument(each.operation).name;
+      EXPECT_EQ(std::ranges::count(cases, each), 1) << "no float32 row beside a codec: " << each.name();
     }
-    for (const char* row :
-         {"ring/gossip", "social_network/gossip", "binary_tree/relay_sum", "complete/all_reduce", "ring/gossip:sign"})
-      EXPECT_TRUE(on_most_ranks.contains(row)) << row << " on " << ranks;
-    for (Case plain : cases) {  // each codec has a float32 row to compare with
-      plain.operation = split_argument(plain.operation).name;
-      EXPECT_TRUE(names.contains(plain.name())) << plain.name();
-    }
+    for (const char* series : {"ring/auto/gossip", "ring/neighbours/gossip", "social_network/neighbours/gossip",
+                               "binary_tree/auto/relay_sum", "complete/auto/all_reduce",
+                               "complete/auto/all_reduce_library", "ring/auto/gossip:sign"})
+      EXPECT_GE(sizes[series], 3) << series << " on " << ranks;
   }
 }
 
-TEST(Survey, TimesMpiAndNcclOnAllGpus) {
+TEST(Plan, HasOneWorkerPerRankUnlessTheGraphNeedsOthers) {
+  const auto planned = [](const char* operation, const char* topology, int ranks) {
+    const Selection selection{.operations = {operation}, .topologies = {topology}};
+    const Case first = plan_cases(selection, host_names(ranks, ranks)).at(0);
+    return fmt::format("{}/n{}/r{}", first.topology, first.workers, first.ranks);
+  };
+  EXPECT_EQ(planned("exchange", "ring", 2), "ring/n2/r2");
+  EXPECT_EQ(planned("all_reduce", "social_network", 3), "complete/n3/r3");
+  EXPECT_EQ(planned("gossip", "ring", 2), "ring/n4/r2");
+  EXPECT_EQ(planned("gossip", "ring", 17), "ring/n17/r17");
+  EXPECT_EQ(planned("gossip", "torus", 2), "torus/n9/r2");
+  EXPECT_EQ(planned("gossip", "social_network", 2), "social_network/n32/r2");
+  EXPECT_EQ(planned("gossip", "social_network", 64), "social_network/n32/r32");
+  EXPECT_EQ(planned("relay_sum", "chain", 2), "chain/n4/r2");
+  EXPECT_EQ(planned("relay_sum", "ring@lazy", 8), "spanning_tree:ring/n8/r8");
+}
+
+TEST(Plan, TimesMpiAndNcclOnAllGpus) {
   std::map<std::string, std::set<std::string>> rows;  // [transport]
-  for (const Case& each : survey_cases(8, "device")) {
-    EXPECT_EQ(each.memory, "device");
-    if (each.ranks == 8) rows[each.transport].insert(each.topology + "/" + each.label());
+  for (const Case& each : plan_cases({.memory = {"device"}}, host_names(8, 4))) {
+    EXPECT_TRUE(each.on_device());
+    if (each.ranks == 8) rows[each.transport].insert(each.operation + " " + size_text(each.bytes));
   }
-  EXPECT_TRUE(rows["nccl"].contains("complete/all_reduce_library/16MB"));
+  EXPECT_TRUE(rows["nccl"].contains("all_reduce_library 16 MiB"));
   EXPECT_EQ(rows["nccl"], rows["mpi"]);
 }
 
-TEST(Survey, SpreadsSmallCasesOverAllHosts) {
-  EXPECT_EQ(choose_ranks(4, 10, /*is_spread=*/true), (std::vector{0, 2, 5, 7}));
-  EXPECT_EQ(choose_ranks(4, 10, /*is_spread=*/false), (std::vector{0, 1, 2, 3}));
+TEST(Plan, FewerRanksFillTheFirstHostsHoweverTheLauncherHasDealtThem) {
+  const std::vector<std::string> hosts = {"a", "b", "c", "a", "b", "c"};
+  std::vector<std::vector<int>> chosen;
+  for (const Case& each : plan_cases({.operations = {"all_reduce"}, .ranks = {2, 4}, .sizes = {4}}, hosts))
+    chosen.push_back(choose_ranks(each, hosts));
+  EXPECT_EQ(chosen, (std::vector<std::vector<int>>{{0, 3}, {0, 1, 3, 4}}));
+  EXPECT_EQ(choose_ranks({.ranks = 4, .hosts = 3}, host_names(12, 4)), (std::vector{0, 1, 4, 8}));
 }
 
 TEST(Row, HasAP99OnlyOfAHundredSingleRounds) {
@@ -256,9 +340,8 @@ TEST(Sizes, AreTakenAsOsuAndNcclTestsTakeThem) {
   EXPECT_EQ(parse_sizes("1MiB:1G:1024"), (Sizes{1 << 20, 1 << 30}));
   for (const char* text : {"", "6", "8:4", "4:8:1", "4:", "4:8:2:2", "1Mb"})
     EXPECT_THROW(parse_sizes(text), Error) << text;
-  const Case each = parse_case("ring/n16/r1/host/auto/gossip/1M");
-  EXPECT_EQ(each.label(), "gossip/1MiB");
-  EXPECT_EQ(each.name(), "ring/n16/r1/host/auto/gossip/1048576B");
+  EXPECT_EQ(parse_case("ring/n16/r1/host/auto/gossip/1M").name(), "ring/n16/r1/host/auto/gossip/1MiB");
+  EXPECT_EQ(size_text(1500) + ", " + size_text(256'000), "1500 B, 256 KB");
 }
 
 /// Rows of a link with 10 us and 1 GB/s.
@@ -266,9 +349,9 @@ std::vector<Row> series_of(const std::string& sizes) {
   std::vector<Row> rows;
   for (const int64_t bytes : parse_sizes(sizes)) {
     Row& row = rows.emplace_back();
-    row.load.busiest_worker = bytes;
+    row.status = Status::passed;
+    row.load = {.payload = bytes, .busiest_worker = bytes, .touched = bytes};
     row.seconds.p50 = 1e-5 + 1e-9 * static_cast<double>(bytes);
-    row.bandwidth = static_cast<double>(bytes) / row.seconds.p50;
   }
   return rows;
 }
@@ -288,7 +371,7 @@ TEST(LinearFit, ReportsOnlyWhatTheSizesShow) {
   EXPECT_TRUE(std::isnan(fit_series(series_of("1M:16M"))->latency));
   EXPECT_FALSE(fit_series(series_of("4:8")));
   std::vector<Row> rows = series_of("4:1M");
-  rows.back().bandwidth = Row::kNone;
+  rows.back().load.touched = 0;
   EXPECT_FALSE(fit_series(rows));
 }
 
@@ -310,7 +393,7 @@ class Altered : public Operation {
 
 Row altered_gossip(const std::string& topology, int64_t bytes, const Replacement& replacement) {
   return row_of(topology, "auto", "gossip", bytes,
-                [&](CaseFixture& fixture) { return std::make_unique<Altered>(fixture, replacement); });
+                {[&](CaseFixture& fixture) { return std::make_unique<Altered>(fixture, replacement); }});
 }
 
 TEST(Measure, ASampleCoversWholePeriods) {
@@ -325,12 +408,22 @@ TEST(Measure, ASampleCoversWholePeriods) {
   EXPECT_DOUBLE_EQ(row.decode, 1);
 }
 
+TEST(Measure, AnOperationThatCountsNoBytesHasNoBandwidth) {
+  const Row row = altered_gossip("ring", kBytes, [](Operation& gossip, CaseFixture& fixture, int64_t round, int slot) {
+    gossip.run(round, slot);
+    for (const auto& [edge, bytes] : fixture.meter.ledger.edges()) fixture.meter.ledger.on(edge.from, edge.to) = {};
+  });
+  EXPECT_TRUE(row.has_times() && std::isnan(row.algbw()) && std::isnan(row.busbw()));
+}
+
 TEST(Measure, AnExceptionOnAllRanksCostsOnlyItsRow) {
   const Row failed = altered_gossip("ring", kBytes, [](Operation&, CaseFixture&, int64_t, int) { fail("broken"); });
-  EXPECT_EQ(failed.verdict + " " + failed.reason, "FAILED broken");
+  EXPECT_EQ(failed.status, Status::failed);
+  EXPECT_EQ(failed.reason, "broken");
   const Row large =
       altered_gossip("ring", kBytes, [](Operation&, CaseFixture&, int64_t, int) { throw std::bad_alloc(); });
-  EXPECT_EQ(large.verdict + " " + large.reason, "SKIPPED out of memory");
+  EXPECT_EQ(large.status, Status::skipped);
+  EXPECT_EQ(large.reason, "out of memory");
 }
 
 TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
@@ -344,11 +437,11 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
                                      gossip.run(round, slot);
                                      if (round == 5 && fixture.placement.hosts(15)) how(fixture.results(slot)(15));
                                    });
-    EXPECT_EQ(row.verdict, "INCORRECT");
+    EXPECT_EQ(row.status, Status::incorrect);
     EXPECT_NE(row.reason.find("round 5, worker 15: " + std::string(description)), std::string::npos) << row.reason;
     for (const auto& [name, value] : row.columns()) {
       const double* const number = std::get_if<double>(&value);
-      EXPECT_TRUE(!number || std::isnan(*number)) << name;
+      EXPECT_TRUE(!number || std::isnan(*number) || name.ends_with("_bytes")) << name;
     }
   }
 }
@@ -358,7 +451,7 @@ TEST(Measure, StaleDataAreFound) {
   const Row row = altered_gossip("ring", 4 * 100'000, [](Operation& gossip, CaseFixture&, int64_t round, int slot) {
     if (round != 6) gossip.run(round, slot);  // on all ranks
   });
-  EXPECT_EQ(row.verdict, "INCORRECT");
+  EXPECT_EQ(row.status, Status::incorrect);
   EXPECT_NE(row.reason.find("round 6"), std::string::npos) << row.reason;
 }
 

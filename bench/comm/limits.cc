@@ -3,27 +3,49 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cmath>
 #include <limits>
 #include <map>
+#include <numeric>
 #include <set>
 #include <tuple>
 
 namespace skewbench::bench_comm {
 
-PingPong::PingPong(const exchange::Communicator& communicator, int a, int b, int64_t bytes)
-    : communicator_(communicator), a_(a), b_(b) {
-  REQUIRE(bytes <= std::numeric_limits<int>::max(), "a ping-pong message must be below 2 GiB, not {} bytes", bytes);
-  if (communicator.rank() == a || communicator.rank() == b) message_.resize(static_cast<std::size_t>(bytes));
+void start_in_chunks(const exchange::Communicator& communicator, int other, bool is_sender, std::span<char> message,
+                     std::vector<MPI_Request>& requests) {
+  for (int64_t begin = 0; begin < std::ssize(message); begin += exchange::kDefaultChunkBytes) {
+    char* const chunk = message.data() + begin;
+    const int bytes = static_cast<int>(std::min<int64_t>(exchange::kDefaultChunkBytes, std::ssize(message) - begin));
+    MPI_Request& request = requests.emplace_back();
+    if (is_sender)
+      MPI_CALL(MPI_Isend(chunk, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
+    else
+      MPI_CALL(MPI_Irecv(chunk, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
+  }
 }
 
-void PingPong::round() {
-  const int rank = communicator_.rank();
-  if (a_ == b_ || (rank != a_ && rank != b_)) return;
-  const int bytes = static_cast<int>(message_.size()), other = rank == a_ ? b_ : a_;
-  const auto send = [&] { MPI_CALL(MPI_Send(message_.data(), bytes, MPI_BYTE, other, 0, communicator_.handle())); };
-  if (rank == a_) send();
-  MPI_CALL(MPI_Recv(message_.data(), bytes, MPI_BYTE, other, 0, communicator_.handle(), MPI_STATUS_IGNORE));
-  if (rank == b_) send();
+BulkTransfer::BulkTransfer(const exchange::Communicator& communicator, std::vector<int64_t> sent)
+    : communicator_(communicator) {
+  constexpr double kMaxBytesPerRank = 128 << 20;
+  std::vector<int64_t> received(sent.size());
+  MPI_CALL(MPI_Alltoall(sent.data(), 1, MPI_INT64_T, received.data(), 1, MPI_INT64_T, communicator.handle()));
+  double most = std::reduce(sent.begin(), sent.end(), 0.0) + std::reduce(received.begin(), received.end(), 0.0);
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &most, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
+  if (most > kMaxBytesPerRank) fraction_ = kMaxBytesPerRank / most;
+  for (const bool is_sent : {false, true}) {
+    for (int rank = 0; rank < communicator.size(); ++rank) {
+      const auto bytes = static_cast<double>((is_sent ? sent : received)[static_cast<std::size_t>(rank)]);
+      if (bytes == 0) continue;
+      parts_.push_back({rank, is_sent, std::vector<char>(static_cast<std::size_t>(std::ceil(fraction_ * bytes)))});
+    }
+  }
+}
+
+void BulkTransfer::run() {
+  std::vector<MPI_Request> requests;
+  for (Part& part : parts_) start_in_chunks(communicator_, part.rank, part.is_sent, part.bytes, requests);
+  MPI_CALL(MPI_Waitall(static_cast<int>(requests.size()), requests.data(), MPI_STATUSES_IGNORE));
 }
 
 void run_in_groups(const exchange::Communicator& all, int group,

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <span>
 #include <vector>
 
 #include "comm/exchange/mpi_support.h"
@@ -13,17 +14,29 @@
 
 namespace skewbench::bench_comm {
 
-/// A round trip between ranks `a` and `b`. Other ranks do nothing.
-class PingPong {
+/// Starts to send or receive a message in chunks, and appends their requests.
+/// All start at once, so their rendezvous handshakes overlap.
+void start_in_chunks(const exchange::Communicator& communicator, int other, bool is_sender, std::span<char> message,
+                     std::vector<MPI_Request>& requests);
+
+/// Sends given numbers of bytes between ranks, all at once and in host memory. It uses every network adapter that
+/// these ranks would, which a single pair of ranks does not.
+class BulkTransfer {
  public:
-  /// Rejects messages of 2 GiB and more.
-  PingPong(const exchange::Communicator& communicator, int a, int b, int64_t bytes);
-  void round();
+  /// Collective. This rank sends sent[rank] bytes to each rank. All are scaled down alike if they need much memory.
+  BulkTransfer(const exchange::Communicator& communicator, std::vector<int64_t> sent);
+  void run();
+  double fraction() const { return fraction_; }  ///< of the given bytes that run() sends
 
  private:
+  struct Part {
+    int rank;
+    bool is_sent;
+    std::vector<char> bytes;
+  };
   const exchange::Communicator& communicator_;
-  int a_, b_;
-  std::vector<char> message_;
+  double fraction_ = 1;
+  std::vector<Part> parts_;  // receives first
 };
 
 /// Collective. Ranks with the same `group` run `action` together.

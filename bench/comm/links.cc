@@ -17,34 +17,35 @@ namespace {
 
 constexpr int kFewTries = 3, kManyTries = 11;
 
+/// Sends a short message from the first rank to the last and back. Other ranks do nothing.
+void ping_pong(const exchange::Communicator& communicator) {
+  const int rank = communicator.rank(), last = communicator.size() - 1, other = last - rank;
+  if (rank != 0 && rank != last) return;
+  int message = 0;
+  const auto send = [&] { MPI_CALL(MPI_Send(&message, 1, MPI_INT, other, 0, communicator.handle())); };
+  if (rank == 0) send();
+  MPI_CALL(MPI_Recv(&message, 1, MPI_INT, other, 0, communicator.handle(), MPI_STATUS_IGNORE));
+  if (rank == last) send();
+}
+
 /// Collective. Returns the minimum one-way time of a short message between the first and the last rank.
 /// A sample has `rounds` round trips.
 double min_latency(const exchange::Communicator& communicator, int rounds, int samples) {
-  PingPong link(communicator, 0, communicator.size() - 1, /*bytes=*/4);
   double minimum = std::numeric_limits<double>::infinity();
   for (int sample = 0; sample < samples; ++sample) {
     MPI_CALL(MPI_Barrier(communicator.handle()));
     const double start = MPI_Wtime();
-    for (int k = 0; k < rounds; ++k) link.round();
+    for (int k = 0; k < rounds; ++k) ping_pong(communicator);
     minimum = std::min(minimum, (MPI_Wtime() - start) / (2 * rounds));
   }
   MPI_CALL(MPI_Bcast(&minimum, 1, MPI_DOUBLE, 0, communicator.handle()));  // only the first rank sees whole round trips
   return minimum;
 }
 
-/// Sends or receives a message in chunks. All start at once, so their rendezvous handshakes overlap.
 void transfer_in_chunks(const exchange::Communicator& communicator, int other, bool is_sender,
                         std::span<char> message) {
   std::vector<MPI_Request> requests;
-  for (int64_t begin = 0; begin < std::ssize(message); begin += exchange::kDefaultChunkBytes) {
-    char* const chunk = message.data() + begin;
-    const int bytes = static_cast<int>(std::min<int64_t>(exchange::kDefaultChunkBytes, std::ssize(message) - begin));
-    MPI_Request& request = requests.emplace_back();
-    if (is_sender)
-      MPI_CALL(MPI_Isend(chunk, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
-    else
-      MPI_CALL(MPI_Irecv(chunk, bytes, MPI_BYTE, other, 0, communicator.handle(), &request));
-  }
+  start_in_chunks(communicator, other, is_sender, message, requests);
   MPI_CALL(MPI_Waitall(static_cast<int>(requests.size()), requests.data(), MPI_STATUSES_IGNORE));
 }
 
@@ -66,21 +67,6 @@ double round_trip_seconds(const exchange::Communicator& communicator, int64_t by
   return seconds;
 }
 
-/// Returns the ranks of each host. Hosts are in the order of their first ranks.
-std::vector<std::vector<int>> ranks_by_host(const std::vector<std::string>& hosts) {
-  std::vector<std::string> names;
-  std::vector<std::vector<int>> ranks;
-  for (std::size_t rank = 0; rank < hosts.size(); ++rank) {
-    const auto host = static_cast<std::size_t>(std::ranges::find(names, hosts[rank]) - names.begin());
-    if (host == names.size()) {
-      names.push_back(hosts[rank]);
-      ranks.emplace_back();
-    }
-    ranks[host].push_back(static_cast<int>(rank));
-  }
-  return ranks;
-}
-
 /// Returns each rank's site. Hosts such as node3 and node1, in that order, become node3/0 and node1/1.
 std::vector<std::string> site_names(std::vector<std::string> hosts) {
   const std::vector<std::vector<int>> ranks = ranks_by_host(hosts);
@@ -94,6 +80,20 @@ std::vector<std::string> site_names(std::vector<std::string> hosts) {
 }
 
 }  // namespace
+
+std::vector<std::vector<int>> ranks_by_host(const std::vector<std::string>& hosts) {
+  std::vector<std::string> names;
+  std::vector<std::vector<int>> ranks;
+  for (std::size_t rank = 0; rank < hosts.size(); ++rank) {
+    const auto host = static_cast<std::size_t>(std::ranges::find(names, hosts[rank]) - names.begin());
+    if (host == names.size()) {
+      names.push_back(hosts[rank]);
+      ranks.emplace_back();
+    }
+    ranks[host].push_back(static_cast<int>(rank));
+  }
+  return ranks;
+}
 
 double estimate_bandwidth(double latency, const std::function<double(int64_t bytes)>& time_message) {
   constexpr double kLongSeconds = 0.05, kRoundTripsInLongMessage = 10;

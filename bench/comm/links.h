@@ -15,6 +15,9 @@ namespace skewbench::bench_comm {
 
 using RankPair = std::pair<int, int>;
 
+/// Returns the ranks of each host. Hosts are in the order of their first ranks. `hosts` has the host name of each rank.
+std::vector<std::vector<int>> ranks_by_host(const std::vector<std::string>& hosts);
+
 /// Returns a link's bytes per second. `time_message` returns the seconds until a message of that size is acknowledged,
 /// including two latencies. The message grows until bursts and TCP slow start are negligible.
 double estimate_bandwidth(double latency, const std::function<double(int64_t bytes)>& time_message);

@@ -7,9 +7,9 @@
 #include <ctime>
 #include <numeric>
 #include <optional>
-#include <span>
 
 #include "bench/comm/limits.h"
+#include "bench/comm/links.h"
 #include "bench/harness/environment.h"
 
 namespace skewbench::bench_comm {
@@ -42,8 +42,8 @@ harness::SampleStats slowest_rank_stats(std::vector<double> samples, const excha
 }
 
 /// Collective. Returns the bytes of an average round.
-Load bytes_per_round(const CaseFixture& fixture, const Operation& operation, const exchange::Communicator& communicator,
-                     int64_t rounds) {
+Load bytes_per_round(const CaseFixture& fixture, const Operation& operation, int64_t rounds) {
+  const exchange::Communicator& communicator = fixture.communicator;
   const exchange::ByteLedger& ledger = fixture.meter.ledger;
   std::vector<int64_t> received(static_cast<std::size_t>(fixture.config.workers));
   std::vector<int64_t> received_by_rank(static_cast<std::size_t>(communicator.size()));
@@ -74,34 +74,35 @@ Load bytes_per_round(const CaseFixture& fixture, const Operation& operation, con
           .touched = over_ranks(operation.touched_bytes(), MPI_SUM)};
 }
 
-/// Collective. Returns the maximum over hosts of the bytes sent to other hosts in a period of the topology.
-/// `hosts` names the host of each rank.
-int64_t max_host_bytes(const CaseFixture& fixture, const exchange::Communicator& communicator,
-                       const std::vector<std::string>& hosts, int64_t rounds) {
-  const std::span<const std::string> used(hosts.data(), static_cast<std::size_t>(communicator.size()));
-  const std::string& own = used[static_cast<std::size_t>(communicator.rank())];
-  int64_t on_edges = 0, to_all = 0;
-  for (const auto& [edge, bytes] : fixture.meter.ledger.edges()) {
-    if (edge.from == edge.to)
-      to_all += bytes.wire;
-    else if (used[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] != own)
-      on_edges += bytes.wire;
-  }
-  // The ledger does not name the receivers of an all-reduce.
-  // If some are on this host, only one vector is certain to leave it.
-  const int64_t ranks_here = std::ranges::count(used, own);
-  if (ranks_here > 1) to_all = std::min(to_all, rounds * fixture.config.bytes / ranks_here);
-  std::vector<int64_t> sent(used.size());  // [first rank of a host]
-  sent[static_cast<std::size_t>(std::ranges::find(used, own) - used.begin())] = on_edges + to_all;
-  reduce(sent, MPI_INT64_T, MPI_SUM, communicator);
-  return std::ranges::max(sent) / (rounds / fixture.topology.period);
+/// Returns the wire bytes that this rank has sent to each rank on another host. `hosts` names the host of each rank.
+std::vector<int64_t> sent_to_other_hosts(const CaseFixture& fixture, const std::vector<std::string>& hosts) {
+  std::vector<int64_t> sent = fixture.all_reduce_bytes;
+  for (const auto& [edge, bytes] : fixture.meter.ledger.edges())
+    sent[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] += bytes.wire;
+  for (std::size_t rank = 0; rank < sent.size(); ++rank)
+    if (hosts[rank] == hosts[static_cast<std::size_t>(fixture.placement.rank())]) sent[rank] = 0;
+  return sent;
+}
+
+/// Collective. Returns Load::busiest_host for an average round.
+std::optional<int64_t> busiest_host_bytes(const CaseFixture& fixture, const std::vector<std::string>& hosts,
+                                          int64_t rounds) {
+  if (ranks_by_host(hosts).size() == 1) return 0;
+  const std::vector<int64_t> own = sent_to_other_hosts(fixture, hosts);
+  const auto first_rank_here = std::ranges::find(hosts, hosts[static_cast<std::size_t>(fixture.placement.rank())]);
+  std::vector<int64_t> sent(hosts.size());  // [first rank of a host]
+  sent[static_cast<std::size_t>(first_rank_here - hosts.begin())] = std::reduce(own.begin(), own.end());
+  reduce(sent, MPI_INT64_T, MPI_SUM, fixture.communicator);
+  const int64_t most = std::ranges::max(sent);
+  if (most == 0) return {};  // every operation crosses between hosts, so this one has not counted its messages
+  return most / rounds;
 }
 
 /// Takes timing samples. The graphs of a topology carry different loads, so a sample covers whole periods.
 class Sampler {
  public:
-  Sampler(CaseFixture& fixture, Operation& operation, const exchange::Communicator& communicator)
-      : fixture_(fixture), operation_(operation), communicator_(communicator) {}
+  Sampler(CaseFixture& fixture, Operation& operation)
+      : fixture_(fixture), operation_(operation), communicator_(fixture.communicator) {}
 
   /// Fills every slot with the inputs of its next round.
   void fill() {
@@ -152,27 +153,30 @@ class Sampler {
   std::string mismatch_;
 };
 
-/// Measures the time for the bytes that a round must touch:
-/// a copy that reads and writes as many, or sending the busiest host's bytes to another host.
+/// Measures the time for the bytes that a round must touch: a copy that reads and writes as many,
+/// or a bare transfer of those that cross between hosts, by all of their senders at once.
 /// It is timed after each sample, so that both see the same machine load and cache state.
 class Limit {
  public:
+  /// Collective.
   Limit(CaseFixture& fixture, Sampler& sampler, const Operation& operation, const Load& load,
-        const exchange::Communicator& communicator, const std::vector<std::string>& hosts)
-      : fixture_(fixture), sampler_(sampler), communicator_(communicator), touches_bytes_(load.touched > 0) {
+        const std::vector<std::string>& hosts)
+      : fixture_(fixture), sampler_(sampler), communicator_(fixture.communicator) {
+    const bool crosses_hosts = load.busiest_host != 0;
+    // MPI in host memory is no bound for a device, whose NCCL may use another network.
+    if (crosses_hosts && (!load.busiest_host || fixture.memory().on_device())) return;
+
+    touches_bytes_ = load.touched > 0;
     // A round may touch more bytes than the vectors have. The copy's time is then scaled up.
     const int64_t wanted = fixture.slots * operation.touched_bytes() / (2 * 4);
     floats_ = std::min(wanted, fixture.slots * fixture.local_bytes() / 4);
     if (floats_ > 0) copies_per_round_ = static_cast<double>(wanted) / static_cast<double>(floats_ * fixture.slots);
 
-    const int64_t sent = max_host_bytes(fixture, communicator, hosts, sampler.rounds());
-    int other = 0;
-    while (other < communicator.size() && hosts[static_cast<std::size_t>(other)] == hosts[0]) ++other;
-    constexpr int64_t kMaxMessageBytes = 1 << 30;
-    if (other == communicator.size() || sent == 0) return;
-    const int64_t message = std::min(sent, kMaxMessageBytes);
-    link_.emplace(communicator, 0, other, message);
-    messages_ = static_cast<double>(sent) / static_cast<double>(message * fixture.topology.period);
+    if (!crosses_hosts) return;
+    std::vector<int64_t> sent = sent_to_other_hosts(fixture, hosts);
+    for (int64_t& bytes : sent) bytes /= sampler.rounds() / sampler.rounds_per_sample();
+    link_.emplace(communicator_, std::move(sent));
+    transfers_per_round_ = 1 / (link_->fraction() * sampler.rounds_per_sample());
   }
 
   void sample() {
@@ -181,7 +185,7 @@ class Limit {
       copy_seconds_.push_back(time_copy(&CaseFixture::copy));
       non_temporal_seconds_.push_back(time_copy(&CaseFixture::copy_non_temporal));
     }
-    if (link_) link_seconds_.push_back(time_action([this] { link_->round(); }) / 2 * messages_);
+    if (link_) link_seconds_.push_back(transfers_per_round_ * time_action([this] { link_->run(); }));
   }
 
   /// seconds() is collective and returns the median and minimum of the samples, or NaN if no bound applies.
@@ -218,13 +222,28 @@ class Limit {
   CaseFixture& fixture_;
   Sampler& sampler_;
   const exchange::Communicator& communicator_;
-  const bool touches_bytes_;  // on any rank
-  int64_t floats_ = 0;        // length of one copy
-  double copies_per_round_ = 0;
-  double messages_ = 1;  // per round
-  std::optional<PingPong> link_;
+  bool touches_bytes_ = false;  // on any rank
+  int64_t floats_ = 0;          // length of one copy
+  double copies_per_round_ = 0, transfers_per_round_ = 0;
+  std::optional<BulkTransfer> link_;                                        // the bytes of a whole sample
   std::vector<double> copy_seconds_, non_temporal_seconds_, link_seconds_;  // [sample]
 };
+
+/// Collective. Runs `action`, and returns its seconds on the slowest rank.
+template <class Action>
+double cost_of(const exchange::Communicator& communicator, Action action) {
+  const double start = MPI_Wtime();
+  action();
+  double seconds = MPI_Wtime() - start;
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &seconds, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
+  return seconds;
+}
+
+/// `cost` is the seconds of one sample, with everything that accompanies it.
+int sample_count(Budget budget, double cost) {
+  if (budget.iterations > 0) return budget.iterations;
+  return static_cast<int>(std::clamp<double>(budget.seconds / cost, kMinSamples, kMaxSamples));
+}
 
 /// Collective. Times an exchange during a computation of the same length, and computes the overlap as OSU's
 /// benchmarks of non-blocking collectives do. Samples with and without the computation alternate.
@@ -255,9 +274,9 @@ double limit_fraction(Limit& limit, double median) {
   return (seconds.median > median ? seconds.minimum : seconds.median) / median;
 }
 
-/// Collective. Fills in the times of a round and its phases, the bandwidth and the fraction of the limit.
-void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples,
-                 const exchange::Communicator& communicator) {
+/// Collective. Fills in the times of a round and its phases, and the fraction of the limit.
+void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit, int samples) {
+  const exchange::Communicator& communicator = fixture.communicator;
   std::vector<double> seconds, processing, encode, communicate, decode, mix;  // [sample]
   for (int k = 0; k < samples; ++k) {
     const exchange::PhaseSeconds then = fixture.meter.seconds, &now = fixture.meter.seconds;
@@ -270,7 +289,6 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
     limit.sample();
   }
   row.seconds = harness::summarise(seconds);
-  if (row.load.touched > 0) row.bandwidth = static_cast<double>(row.load.busiest_worker) / row.seconds.p50;
   row.limit_share = limit_fraction(limit, row.seconds.p50);
   // Kernels run asynchronously, so on a device the phase timers see only their launches.
   if (row.config.is_baseline() || fixture.memory().on_device()) return;
@@ -285,52 +303,72 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
   row.mix = mean_over_ranks(mix);
 }
 
-/// `cost` is the seconds of one sample, with its inputs and checks.
-int sample_count(const Case& config, Budget budget, double cost) {
-  if (budget.iterations > 0) return budget.iterations;
-  int samples = static_cast<int>(std::min<double>(budget.seconds / cost, kMaxSamples));
-  if (config.operation == kOverlap) samples /= 3;  // a pair of rounds takes up to three times as long as one exchange
-  return std::max(samples, kMinSamples);
-}
-
-/// Collective. Fills in the row's measurements and its verdict.
-void time_and_verify(Row& row, CaseFixture& fixture, Operation& operation, const exchange::Communicator& communicator,
-                     const std::vector<std::string>& hosts, Budget budget) {
-  Sampler sampler(fixture, operation, communicator);
+/// Collective. Fills in the row's measurements. Returns this rank's first difference from the reference, if any.
+std::string time_operation(Row& row, CaseFixture& fixture, Operation& operation, const std::vector<std::string>& hosts,
+                           Budget budget) {
+  const exchange::Communicator& communicator = fixture.communicator;
+  Sampler sampler(fixture, operation);
   sampler.sample();
-  const double trial_start = MPI_Wtime();
-  sampler.sample();
-  double cost = MPI_Wtime() - trial_start;
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &cost, 1, MPI_DOUBLE, MPI_MAX, communicator.handle()));
-  const int samples = sample_count(row.config, budget, cost);
+  const double cost = cost_of(communicator, [&] { sampler.sample(); });
   row.rounds_per_sample = sampler.rounds_per_sample();
-  row.load = bytes_per_round(fixture, operation, communicator, sampler.rounds());
+  row.load = bytes_per_round(fixture, operation, sampler.rounds());
+  row.load.busiest_host = busiest_host_bytes(fixture, hosts, sampler.rounds());
 
   const double start = MPI_Wtime(), cpu_start = thread_cpu_seconds();
-  if (row.config.operation == kOverlap) {
-    time_overlap(row, fixture, sampler, samples);
+  if (find_operation(row.config.operation).overlaps) {
+    time_overlap(row, fixture, sampler, sample_count(budget, 3 * cost));  // an exchange, then two more at most
   } else {
-    Limit limit(fixture, sampler, operation, row.load, communicator, hosts);
-    time_rounds(row, fixture, sampler, limit, samples, communicator);
+    Limit limit(fixture, sampler, operation, row.load, hosts);
+    const double limit_cost = cost_of(communicator, [&] { limit.sample(); });
+    time_rounds(row, fixture, sampler, limit, sample_count(budget, cost + limit_cost));
   }
   row.cpu_share = (thread_cpu_seconds() - cpu_start) / (MPI_Wtime() - start);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &row.cpu_share, 1, MPI_DOUBLE, MPI_MIN, communicator.handle()));
+  return sampler.mismatch();
+}
+
+/// Returns why a row is too fast to be true, or an empty string.
+std::string why_invalid(const Row& row) {
+  if (!(row.seconds.minimum > 0)) return fmt::format("a round took {} s", row.seconds.minimum);
+  if (row.limit_share > kMaxLimitFraction)
+    return fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
+  return "";
+}
+
+/// Collective. Sets the status of a timed row. `mismatch` is this rank's first difference from a reference.
+void judge(Row& row, const std::string& mismatch, bool has_references, const exchange::Communicator& communicator) {
   try {
-    exchange::agree(communicator, [&] { REQUIRE(sampler.mismatch().empty(), "{}", sampler.mismatch()); });
+    exchange::agree(communicator, [&] { REQUIRE(mismatch.empty(), "{}", mismatch); });
   } catch (const Error& error) {
-    row.verdict = "INCORRECT";
+    row.status = Status::incorrect;
     row.reason = error.what();
     return;
   }
-  if (!(row.seconds.minimum > 0)) row.reason = fmt::format("a round took {} s", row.seconds.minimum);
-  if (row.limit_share > kMaxLimitFraction)
-    row.reason = fmt::format("a round is {:.1f} times as fast as the machine moves its bytes", row.limit_share);
+  row.reason = why_invalid(row);
   if (!row.reason.empty()) {
-    row.verdict = "MISTRUSTED";
+    row.status = Status::invalid;
     return;
   }
   row.reason = why_noisy(row);
-  if (!row.reason.empty()) row.verdict = "NOISY";
+  if (!has_references)
+    row.status = Status::unverified;
+  else
+    row.status = row.reason.empty() ? Status::passed : Status::noisy;
+}
+
+/// Collective. Fills in the row's measurements and its status.
+void time_and_verify(Row& row, CaseFixture& fixture, const std::vector<std::string>& hosts, Budget budget,
+                     const Implementations& implementations) {
+  std::string mismatch = time_operation(row, fixture, *implementations.operation(fixture), hosts, budget);
+  bool has_references = true;
+  if (row.config.has_codec()) {
+    const CodecReference reference = implementations.codec_reference(row.config.codec());
+    const CodecCheck check = check_codec(row.config.codec(), fixture.count, reference);
+    row.codec_error = check.error;
+    has_references = reference != nullptr;
+    if (!check.mismatch.empty()) mismatch = check.mismatch;
+  }
+  judge(row, mismatch, has_references, fixture.communicator);
 }
 
 /// Only a rank that has failed calls this, on a communicator that is used for nothing else.
@@ -358,22 +396,22 @@ std::string why_noisy(const Row& row) {
 }
 
 Row measure(const Case& config, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
-            Memory memory, Budget budget, const MakeOperation& make) {
+            Memory memory, Budget budget, const Implementations& implementations) {
   Row row{config};
   row.is_oversubscribed = harness::count_cores(communicator.handle()).is_oversubscribed;
-  row.reason = exceeded_limit(config, communicator, memory);
+  row.reason = exceeded_limit(config, communicator);
   if (!row.reason.empty()) {
-    row.verdict = "SKIPPED";
+    row.status = Status::skipped;
     return row;
   }
   const exchange::Communicator failures(communicator.handle());
   try {
     CaseFixture fixture(config, communicator, memory, /*may_batch=*/budget.iterations == 0);
     row.graph = graph_checksum(fixture.topology);
-    time_and_verify(row, fixture, *make(fixture), communicator, hosts, budget);
+    time_and_verify(row, fixture, hosts, budget, implementations);
   } catch (const std::exception& error) {
     const bool lacks_memory = dynamic_cast<const std::bad_alloc*>(&error) != nullptr;
-    row.verdict = lacks_memory ? "SKIPPED" : "FAILED";
+    row.status = lacks_memory ? Status::skipped : Status::failed;
     row.reason = lacks_memory ? "out of memory" : error.what();
     // Otherwise some rank is waiting for this one in the middle of the row, and only an abort can end that.
     REQUIRE(have_all_ranks_failed(failures), "{}: {}", config.name(), row.reason);

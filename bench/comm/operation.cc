@@ -89,15 +89,42 @@ class PushSumOperation : public WeightedOperation {
   gossip::Gossip<float> gossip_;
 };
 
+/// The case's transport, which also fills CaseFixture::all_reduce_bytes.
+class CountingTransport : public exchange::Transport {
+ public:
+  explicit CountingTransport(CaseFixture& fixture)
+      : Transport(fixture.communicator, fixture.memory()), inner_(fixture.exchange.transport()),
+        sent_(fixture.all_reduce_bytes) {}
+  void begin(const std::vector<exchange::Message>& sends, std::vector<exchange::Message>& receives) override {
+    for (const exchange::Message& message : sends) sent_[static_cast<std::size_t>(message.rank)] += message.bytes;
+    inner_.begin(sends, receives);
+  }
+  std::string name() const override { return inner_.name(); }
+  bool reads_in_place(int rank, int64_t bytes) const override { return inner_.reads_in_place(rank, bytes); }
+  int64_t progress() override { return inner_.progress(); }
+  bool release() override { return inner_.release(); }
+  std::vector<exchange::PendingMessage> missing() const override { return inner_.missing(); }
+  void sum_over_ranks(void* values, int64_t count, ScalarType type) override {
+    inner_.sum_over_ranks(values, count, type);
+  }
+
+ private:
+  void end_overlap() override { inner_.await(/*bytes=*/-1); }  // ends its overlap, and waits for nothing
+
+  exchange::Transport& inner_;
+  std::vector<int64_t>& sent_;
+};
+
 class AllReduceOperation : public PeriodicOperation {
  public:
   explicit AllReduceOperation(CaseFixture& fixture)
       : AllReduceOperation(fixture, 1.0 / fixture.config.workers, std::nullopt) {}
   AllReduceOperation(CaseFixture& fixture, double weight, std::optional<all_reduce::Method> method)
-      : PeriodicOperation(fixture), weights_(static_cast<std::size_t>(fixture.config.workers), weight),
+      : PeriodicOperation(fixture), transport_(fixture),
+        weights_(static_cast<std::size_t>(fixture.config.workers), weight),
         sums_(static_cast<std::size_t>(fixture.slots)) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      reduces_.emplace_back(fixture.exchange.transport(), fixture.placement, fixture.meter, fixture.count, method);
+      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, fixture.count, method);
   }
   void run(int64_t, int slot) override {
     const auto at = static_cast<std::size_t>(slot);
@@ -113,6 +140,7 @@ class AllReduceOperation : public PeriodicOperation {
   const float* result(int, int slot) override { return sums_[static_cast<std::size_t>(slot)]; }
 
  private:
+  CountingTransport transport_;
   std::vector<double> weights_;
   std::vector<const float*> sums_;
   std::vector<all_reduce::AllReduce<float>> reduces_;  // a result is valid until the next call
@@ -174,27 +202,19 @@ class ExchangeOperation : public Operation {
   std::vector<int> channels_;  // [slot]
 };
 
-constexpr uint64_t kSeed = 1;
-
-Layout single_tensor_layout(const CaseFixture& fixture) {
-  Layout layout;
-  layout.add("vector", TensorKind::weight, 1, fixture.count);
-  return layout;
-}
-
 /// Base class for bf16 and int8. Elements share scales, so the period is the whole vector.
 class EncodedOperation : public PeriodicOperation {
  protected:
-  EncodedOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : PeriodicOperation(fixture), encoding_(choice.number_type(), fixture.count, fixture.count) {}
+  explicit EncodedOperation(CaseFixture& fixture)
+      : PeriodicOperation(fixture), encoding_(fixture.config.codec().number_type(), fixture.count, fixture.count) {}
   int64_t period() const override { return fixture_.count; }
   const low_precision::Encoding encoding_;
 };
 
 class EncodedGossipOperation : public EncodedOperation {
  public:
-  EncodedGossipOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : EncodedOperation(fixture, choice), gossip_(fixture.exchange, fixture.count) {
+  explicit EncodedGossipOperation(CaseFixture& fixture)
+      : EncodedOperation(fixture), gossip_(fixture.exchange, fixture.count) {
     gossip_.encode_as(encoding_);
   }
   void run(int64_t round, int slot) override { gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}); }
@@ -208,9 +228,10 @@ class EncodedGossipOperation : public EncodedOperation {
 
 class EncodedRelaySumOperation : public EncodedOperation {
  public:
-  EncodedRelaySumOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : EncodedOperation(fixture, choice), layout_(single_tensor_layout(fixture)),
-        relay_(fixture.exchange, choice, layout_, fixture.count, kSeed), reference_(fixture.topology, encoding_) {}
+  explicit EncodedRelaySumOperation(CaseFixture& fixture)
+      : EncodedOperation(fixture), layout_(single_tensor_layout(fixture.count)),
+        relay_(fixture.exchange, fixture.config.codec(), layout_, fixture.count, kSeed),
+        reference_(fixture.topology, encoding_) {}
   void run(int64_t, int slot) override {
     relay_.begin(fixture_.sources(slot));
     relay_.end(fixture_.results(slot), nullptr);
@@ -229,12 +250,12 @@ class EncodedRelaySumOperation : public EncodedOperation {
 
 class EncodedAllReduceOperation : public EncodedOperation {
  public:
-  EncodedAllReduceOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : EncodedOperation(fixture, choice),
+  explicit EncodedAllReduceOperation(CaseFixture& fixture)
+      : EncodedOperation(fixture), transport_(fixture),
         weights_(static_cast<std::size_t>(fixture.config.workers), 1.0 / fixture.config.workers),
         sums_(static_cast<std::size_t>(fixture.slots)) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      reduces_.emplace_back(fixture.exchange.transport(), fixture.placement, fixture.meter, encoding_);
+      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, encoding_);
   }
   void run(int64_t, int slot) override {
     const auto at = static_cast<std::size_t>(slot);
@@ -247,16 +268,19 @@ class EncodedAllReduceOperation : public EncodedOperation {
     return Vectors(x.size(), all_reduce::encoded_all_reduce_ref<float>(encoding_, weights_, x));
   }
   const float* result(int, int slot) override { return sums_[static_cast<std::size_t>(slot)]; }
+  CountingTransport transport_;
   std::vector<double> weights_;
   std::vector<const float*> sums_;
   std::deque<all_reduce::EncodedAllReduce<float>> reduces_;  // [slot]
 };
 
 /// Codecs are not elementwise, so the period is the whole vector. Every rank computes the reference for all workers.
+/// It calls the codec on the host, which check_codec() verifies.
 class CodecOperation : public PeriodicOperation {
  public:
+  explicit CodecOperation(CaseFixture& fixture) : CodecOperation(fixture, fixture.config.codec()) {}
   CodecOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : PeriodicOperation(fixture), layout_(single_tensor_layout(fixture)),
+      : PeriodicOperation(fixture), layout_(single_tensor_layout(fixture.count)),
         compressed_(fixture.exchange, choice, choice.has_feedback(), layout_, fixture.count, kSeed),
         codec_(choice, layout_, fixture.count, Memory(), kSeed) {
     if (choice.has_feedback())
@@ -294,91 +318,103 @@ class CodecOperation : public PeriodicOperation {
   Vectors residual_;  // [worker]
 };
 
-template <class T>
-std::unique_ptr<Operation> make(CaseFixture& fixture) {
-  return std::make_unique<T>(fixture);
-}
+}  // namespace
 
-struct OperationEntry {
-  Named named;
-  std::unique_ptr<Operation> (*make)(CaseFixture&);
-  bool needs_weights, needs_one_lane;
-};
-const OperationEntry kOperations[] = {
-    {{"exchange", "Send each worker's vector to its neighbours"}, make<ExchangeOperation>, false, true},
-    {{kOverlap, "An exchange during a computation of the same length"}, make<ExchangeOperation>, false, true},
-    {{"gossip", "Average with the neighbours; gossip:CODEC adds compression"}, make<GossipOperation>, true, false},
-    {{"relay_sum", "Average delayed values on a tree; also with :bf16 or :int8"},
-     make<RelaySumOperation>,
-     false,
-     false},
-    {{"push_sum", "Gossip on any directed graph"}, make<PushSumOperation>, false, true},
-    {{"all_reduce", "Average all workers' vectors; also with :bf16 or :int8"}, make<AllReduceOperation>, false, false},
-    {{"all_reduce_library", "MPI_Allreduce or ncclAllReduce; rounding depends on the ranks"},
-     make<LibraryAllReduceOperation>,
-     false,
-     false},
-};
+const std::vector<OperationEntry>& operation_table() {
+  static const std::vector<OperationEntry> table = {
+      {.name = "gossip",
+       .description = "Average with the neighbours; gossip:CODEC adds compression",
+       .make = make<GossipOperation>,
+       .make_low_precision = make<EncodedGossipOperation>,
+       .make_compressed = make<CodecOperation>,
+       .baseline = gossip_baseline(),
+       .graphs = Graphs::weighted,
+       .supports_lanes = true,
+       .min_workers = 4,  // a smaller ring is a complete graph
+       .topologies = {"ring", "social_network"},
+       .transports = {"auto", "neighbours"},
+       .is_in_default_run = true},
+      {.name = "relay_sum",
+       .description = "Average delayed values on a tree; also with :bf16 or :int8",
+       .make = make<RelaySumOperation>,
+       .make_low_precision = make<EncodedRelaySumOperation>,
+       .graphs = Graphs::trees,
+       .supports_lanes = true,
+       .vectors_per_edge = 2,
+       .min_workers = 4,
+       .topologies = {"binary_tree"},
+       .transports = {"auto", "neighbours"},
+       .is_in_default_run = true},
+      {.name = "push_sum",
+       .description = "Gossip on any directed graph",
+       .make = make<PushSumOperation>,
+       .min_workers = 4},
+      {.name = "all_reduce",
+       .description = "Average all workers' vectors; also with :bf16 or :int8",
+       .make = make<AllReduceOperation>,
+       .make_low_precision = make<EncodedAllReduceOperation>,
+       .graphs = Graphs::complete,
+       .vectors_per_worker = 1,
+       .topologies = {"complete"},
+       .is_in_default_run = true},
+      {.name = "all_reduce_library",
+       .description = "MPI_Allreduce or ncclAllReduce; rounding depends on the ranks",
+       .make = make<LibraryAllReduceOperation>,
+       .graphs = Graphs::complete,
+       .vectors_per_worker = 1,
+       .topologies = {"complete"},
+       .is_in_default_run = true},
+      {.name = "exchange",
+       .description = "Send each worker's vector to its neighbours",
+       .make = make<ExchangeOperation>,
+       .baseline = exchange_baseline(),
+       .vectors_per_worker = 1,
+       .transports = {"neighbours"},  // in shared memory it only passes pointers
+       .is_in_default_run = true},
+      {.name = "overlap",
+       .description = "An exchange during a computation of the same length",
+       .make = make<ExchangeOperation>,
+       .overlaps = true,
+       .vectors_per_worker = 1,
+       .transports = {"neighbours"}},
+  };
+  return table;
+}
 
 const OperationEntry& find_operation(const std::string& operation) {
   const std::string name = split_argument(operation).name;
   std::vector<std::string> known;
-  for (const OperationEntry& entry : kOperations) {
-    if (entry.named.name == name) return entry;
-    known.push_back(entry.named.name);
+  for (const OperationEntry& entry : operation_table()) {
+    if (entry.name == name) return entry;
+    known.push_back(entry.name);
   }
   fail_unknown("operation", name, known);
 }
 
-/// Returns an empty string if the operation has no codec.
-std::string codec_name(const Case& each) { return split_argument(each.operation).argument; }
-
-/// Decides both which cases are valid and which codec rows the survey has.
-bool takes_codec(const std::string& operation, const codec::Choice& choice) {
-  if (operation == "relay_sum" || operation == "all_reduce") return choice.is_low_precision();
-  return operation == "gossip";
-}
-
-}  // namespace
-
-std::vector<Named> list_operations() {
-  std::vector<Named> list;
-  for (const OperationEntry& entry : kOperations) list.push_back(entry.named);
-  return list;
-}
-
-std::vector<std::string> with_codecs(const std::string& operation) {
-  std::vector<std::string> names = {operation};
-  for (const codec::Description& each : codec::list_codecs())
-    if (each.name != "none" && takes_codec(operation, codec::Choice(each.name)))
-      names.push_back(operation + ":" + each.name);
-  return names;
-}
-
 void require_compatible(const Case& each, const topology::Topology& topology) {
   const OperationEntry& entry = find_operation(each.operation);
-  const bool has_codec = each.operation != entry.named.name;
-  REQUIRE(!has_codec || takes_codec(entry.named.name, codec::Choice(codec_name(each))), "{} does not take the codec {}",
-          entry.named.name, codec_name(each));
-  if (entry.needs_weights) topology.mixing(0);
-  if (entry.named.name == "relay_sum") relaysum::require_trees(topology);
-  const bool encodes_whole_vectors = has_codec && !codec::Choice(codec_name(each)).is_low_precision();
-  REQUIRE(topology.lanes == 1 || !(entry.needs_one_lane || encodes_whole_vectors),
+  REQUIRE(!each.has_codec() || entry.with_codec(each.codec()), "{} does not take the codec {}", entry.name,
+          each.codec().canonical_name());
+  REQUIRE(entry.graphs != Graphs::complete || each.topology == "complete",
+          "an all-reduce runs on the topology complete, not {}", each.topology);
+  if (entry.graphs == Graphs::weighted) topology.mixing(0);
+  if (entry.graphs == Graphs::trees) relaysum::require_trees(topology);
+  const bool is_compressed = each.has_codec() && !each.codec().is_low_precision();
+  REQUIRE(topology.lanes == 1 || (entry.supports_lanes && !is_compressed),
           "{} sends whole vectors, but {} splits them over {} graphs", each.operation, topology.name, topology.lanes);
-  REQUIRE(!each.is_baseline() ||
-              ((each.operation == "gossip" || each.operation == "exchange") && topology.graphs.size() == 1),
-          "the baseline supports gossip and exchange on a single graph, not {} on {}", each.operation, topology.name);
+  if (!each.is_baseline()) return;
+  REQUIRE(!each.has_codec(), "the baseline takes no codec");
+  REQUIRE(entry.baseline.make, "{} has no baseline", entry.name);
+  REQUIRE(topology.graphs.size() == 1, "the baseline needs a single graph, but {} has {}", topology.name,
+          topology.graphs.size());
 }
 
 std::unique_ptr<Operation> make_operation(CaseFixture& fixture) {
-  if (fixture.config.is_baseline()) return make_baseline(fixture);
-  const OperationEntry& entry = find_operation(fixture.config.operation);
-  if (fixture.config.operation == entry.named.name) return entry.make(fixture);
-  const codec::Choice choice(codec_name(fixture.config));
-  if (entry.named.name == "relay_sum") return std::make_unique<EncodedRelaySumOperation>(fixture, choice);
-  if (entry.named.name == "all_reduce") return std::make_unique<EncodedAllReduceOperation>(fixture, choice);
-  if (choice.is_low_precision()) return std::make_unique<EncodedGossipOperation>(fixture, choice);
-  return std::make_unique<CodecOperation>(fixture, choice);
+  const Case& config = fixture.config;
+  const OperationEntry& entry = find_operation(config.operation);
+  if (config.is_baseline()) return entry.baseline.make(fixture);
+  if (config.has_codec()) return entry.with_codec(config.codec())(fixture);
+  return entry.make(fixture);
 }
 
 }  // namespace skewbench::bench_comm

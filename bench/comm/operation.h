@@ -1,5 +1,5 @@
 // The timed operations. Each wraps a production class of comm/ and its reference.
-// To add one, add a class and a line to operation.cc.
+// To add one, add a class and a table entry to operation.cc (docs/comm_cpp.md).
 #pragma once
 
 #include <memory>
@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "bench/comm/case_fixture.h"
+#include "bench/comm/limits.h"
 #include "comm/gossip/gossip.h"
-#include "kernels/base/names.h"
 
 namespace skewbench::bench_comm {
 
@@ -66,19 +66,66 @@ class WeightedOperation : public PeriodicOperation {
   const topology::Topology weighted_;
 };
 
-/// The operation that computes for CaseFixture::compute_seconds during an exchange.
-inline constexpr const char* kOverlap = "overlap";
+/// Collective.
+using MakeOperation = std::unique_ptr<Operation> (*)(CaseFixture&);
 
-std::vector<Named> list_operations();
+template <class T>
+std::unique_ptr<Operation> make(CaseFixture& fixture) {
+  return std::make_unique<T>(fixture);
+}
 
-/// Returns `operation`, followed by OPERATION:CODEC for each codec that it takes.
-std::vector<std::string> with_codecs(const std::string& operation);
+/// An implementation with one MPI_Neighbor_alltoallv, for the transport kBaseline.
+struct Baseline {
+  MakeOperation make = nullptr;
+  NeighbourAlltoallv::Edges edges{};  ///< whose vectors it packs
+};
+Baseline exchange_baseline();
+Baseline gossip_baseline();
 
-/// Throws if the case's operation cannot run on this topology.
+/// The topologies that an operation accepts.
+enum class Graphs {
+  any,
+  weighted,  ///< those with mixing weights
+  trees,     ///< of any other that is selected, it takes a spanning tree
+  complete,  ///< an all-reduce, which ignores the selected topologies
+};
+
+/// Everything that the benchmark knows about an operation.
+struct OperationEntry {
+  std::string name, description;
+
+  // The implementations. Only the first is required.
+  MakeOperation make;
+  MakeOperation make_low_precision = nullptr;  ///< for NAME:bf16 and NAME:int8
+  MakeOperation make_compressed = nullptr;     ///< for NAME:CODEC with any other codec; it needs a single lane
+  Baseline baseline{};
+
+  Graphs graphs = Graphs::any;
+  bool supports_lanes = false;  ///< whether a topology may split the vector over several graphs
+  bool overlaps = false;        ///< whether a round computes for CaseFixture::compute_seconds
+  /// Its memory in vectors, so that a row that cannot fit is skipped.
+  int vectors_per_worker = 2, vectors_per_edge = 0;
+
+  // Defaults. If the user names the operation, it runs on the first topology only.
+  int min_workers = 1;
+  std::vector<std::string> topologies = {"ring"}, transports = {"auto"};
+  bool is_in_default_run = false;
+
+  /// Returns null if the operation does not take the codec.
+  MakeOperation with_codec(const codec::Choice& choice) const {
+    return choice.is_low_precision() ? make_low_precision : make_compressed;
+  }
+};
+
+const std::vector<OperationEntry>& operation_table();
+
+/// Returns the entry of NAME or NAME:CODEC. Throws if there is none.
+const OperationEntry& find_operation(const std::string& operation);
+
+/// Throws if the case's operation cannot run with its codec, its transport and this topology.
 void require_compatible(const Case& each, const topology::Topology& topology);
 
 /// Collective. The case must have passed validate_case().
 std::unique_ptr<Operation> make_operation(CaseFixture& fixture);
-std::unique_ptr<Operation> make_baseline(CaseFixture& fixture);
 
 }  // namespace skewbench::bench_comm

@@ -4,45 +4,87 @@
 
 #include <algorithm>
 #include <cmath>
+#include <sstream>
+
+#include "bench/comm/operation.h"
+#include "kernels/base/integers.h"
 
 namespace skewbench::bench_comm {
 namespace {
 
-constexpr std::size_t kIndent = 32;  // column at which the times start
 constexpr int64_t kMinSamplesForP99 = 100, kMinSamplesForInterval = 6;
 
 constexpr const char* kLegend = R"(#
-# min, p50, p99: time per round; p99 needs 100 single rounds (--iterations 100)
-# busbw: bytes per second at the busiest worker; limit: % of the copy bandwidth
-# cod, exc, mix: % of the time in the codec, the exchange and the averaging
-# NOISY: the result is correct, but the timing was disturbed
+# p50, mean, p99: time per round on the slowest rank; p99 needs 100 single
+#   rounds (--iterations 100)
+# algbw: size / mean; busbw: bytes on a worker's link / mean, as in nccl-tests
+# limit: time to merely copy or send the bytes / p50; comm: time in the exchange
+# error: a codec's relative error on normally distributed values
 )";
 
-/// Three digits at any speed, such as 11.9MB/s.
-std::string format_bandwidth(double bytes_per_second) {
-  std::string text = quantity_text(bytes_per_second, kSpeeds);
-  std::erase(text, ' ');
-  return text;
+/// The column `verdict` of the result files.
+std::string stored_name(Status status) {
+  switch (status) {
+    case Status::pending:
+      return "PENDING";
+    case Status::passed:
+      return "PASSED";
+    case Status::noisy:
+      return "NOISY";
+    case Status::unverified:
+      return "UNVERIFIED";
+    case Status::incorrect:
+      return "INCORRECT";
+    case Status::invalid:
+      return "MISTRUSTED";
+    case Status::failed:
+      return "FAILED";
+    case Status::skipped:
+      return "SKIPPED";
+  }
+  fail("unknown status {}", static_cast<int>(status));
 }
 
-/// The columns to the right of the times.
-std::string text_after_times(const Row& row) {
-  if (!std::isnan(row.hidden_share))
-    return fmt::format("  {:.0f}% of {} hidden", 100 * row.hidden_share, harness::format_seconds(row.compute));
-  const std::string bandwidth = std::isnan(row.bandwidth) ? "-" : format_bandwidth(row.bandwidth);
-  const std::string limit = std::isnan(row.limit_share) ? "-" : fmt::format("{:.0f}%", 100 * row.limit_share);
-  std::string text = fmt::format("{:>9}{:>6}", bandwidth, limit);
-  const double percent = (row.encode + row.exchange + row.decode + row.mix) / 100;
-  if (percent > 0)
-    for (const double phase : {row.encode + row.decode, row.exchange, row.mix})
-      text += fmt::format("{:>4.0f}", phase / percent);
-  return text;
+/// At least two significant digits, in few columns: 12.5, 0.035, 4.2e-05.
+std::string number_text(double value) {
+  if (std::isnan(value)) return "-";
+  return value >= 0.1 && value < 1e7 ? harness::three_digits(value) : fmt::format("{:.2g}", value);
 }
+
+std::string percent_text(double fraction) { return std::isnan(fraction) ? "-" : fmt::format("{:.0f}", 100 * fraction); }
+
+struct Cell {
+  const char *name, *unit;
+  int width;
+  std::string text;
+};
+
+/// The columns depend only on the operation, so they are the same within a block.
+std::vector<Cell> cells_of(const Row& row) {
+  std::vector<Cell> cells = {{"size", "", 9, size_text(row.config.bytes)},
+                             {"samples", "", 8, std::to_string(row.seconds.samples)},
+                             {"p50", "(us)", 8, number_text(1e6 * row.seconds.p50)},
+                             {"mean", "(us)", 8, number_text(1e6 * row.seconds.mean)}};
+  if (!row.config.has_codec()) cells.push_back({"p99", "(us)", 8, number_text(1e6 * row.p99())});
+  if (find_operation(row.config.operation).overlaps) {
+    cells.push_back({"compute", "(us)", 8, number_text(1e6 * row.compute)});
+    cells.push_back({"hidden", "(%)", 8, percent_text(row.hidden_share)});
+    return cells;
+  }
+  cells.push_back({"algbw", "(GB/s)", 8, number_text(1e-9 * row.algbw())});
+  cells.push_back({"busbw", "(GB/s)", 8, number_text(1e-9 * row.busbw())});
+  cells.push_back({"limit", "(%)", 6, percent_text(row.limit_share)});
+  cells.push_back({"comm", "(%)", 5, percent_text(row.exchange / (row.encode + row.exchange + row.decode + row.mix))});
+  if (row.config.has_codec()) cells.push_back({"error", "", 8, number_text(row.codec_error)});
+  return cells;
+}
+
+std::string counted(int count, const char* noun) { return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s"); }
 
 void print_fit(const LinearFit& fit) {
-  const std::string latency = std::isnan(fit.latency) ? "not resolved" : harness::format_seconds(fit.latency);
-  const std::string bandwidth = std::isnan(fit.bandwidth) ? "not resolved" : format_bandwidth(fit.bandwidth);
-  fmt::print("# fit: latency {}, bandwidth {}; rows within a factor of {:.2f}\n", latency, bandwidth, fit.worst_factor);
+  const std::string latency = std::isnan(fit.latency) ? "unresolved" : number_text(1e6 * fit.latency) + " us";
+  const std::string bandwidth = std::isnan(fit.bandwidth) ? "unresolved" : number_text(1e-9 * fit.bandwidth) + " GB/s";
+  fmt::print("# fit: latency {}, busbw {}; rows within a factor of {:.2f}\n", latency, bandwidth, fit.worst_factor);
 }
 
 }  // namespace
@@ -51,8 +93,8 @@ std::optional<LinearFit> fit_series(std::span<const Row> series) {
   std::vector<Timing> timings;
   for (const Row& row : series) {
     if (!row.has_times()) continue;
-    if (std::isnan(row.bandwidth)) return {};
-    timings.push_back({static_cast<double>(row.load.busiest_worker), row.seconds.p50});
+    if (std::isnan(row.bus_bytes())) return {};
+    timings.push_back({row.bus_bytes(), row.seconds.p50});
   }
   if (timings.size() < 3) return {};
   const auto [smallest, largest] = std::ranges::minmax(timings, {}, &Timing::bytes);
@@ -67,18 +109,29 @@ std::optional<LinearFit> fit_series(std::span<const Row> series) {
 
 double Row::p99() const { return rounds_per_sample == 1 && seconds.samples >= kMinSamplesForP99 ? seconds.p99 : kNone; }
 
+double Row::bus_bytes() const {
+  const OperationEntry& entry = find_operation(config.operation);
+  if (load.payload == 0 || load.touched == 0 || entry.overlaps) return kNone;
+  // Slices are whole cache lines, so only the mean over the workers has the factor of nccl-tests at every size.
+  if (entry.graphs == Graphs::complete) return static_cast<double>(load.payload) / config.workers;
+  return static_cast<double>(load.busiest_worker);
+}
+
+double Row::algbw() const { return std::isnan(bus_bytes()) ? kNone : static_cast<double>(config.bytes) / seconds.mean; }
+
 harness::Columns Row::columns() const {
   const LinearFit line = fit.value_or(LinearFit{kNone, kNone, kNone});
   const auto timed = [&](double value) { return has_times() ? value : kNone; };
   const harness::SampleStats& t = seconds;
   const bool has_interval = t.samples >= kMinSamplesForInterval;
   return {{"case", config.name()},
-          {"verdict", verdict},
+          {"verdict", stored_name(status)},
           {"reason", reason},
           {"topology", config.topology},
           {"graph", graph},
           {"workers", int64_t{config.workers}},
           {"ranks", int64_t{config.ranks}},
+          {"hosts", int64_t{config.hosts}},
           {"bytes", config.bytes},
           {"transport", config.transport},
           {"operation", config.operation},
@@ -88,10 +141,14 @@ harness::Columns Row::columns() const {
           {"cpu_share", timed(cpu_share)},
           {"t_min_s", timed(t.minimum)},
           {"t_p50_s", timed(t.p50)},
+          {"t_mean_s", timed(t.mean)},
           {"t_p99_s", timed(p99())},
           {"t_low_s", timed(has_interval ? t.low : kNone)},
           {"t_high_s", timed(has_interval ? t.high : kNone)},
-          {"bandwidth", timed(bandwidth)},
+          {"algbw", timed(algbw())},
+          {"busbw", timed(busbw())},
+          {"bandwidth", timed(bus_bytes() / t.p50)},
+          {"codec_error", timed(codec_error)},
           {"limit_share", timed(limit_share)},
           {"encode_s", timed(encode)},
           {"exchange_s", timed(exchange)},
@@ -108,31 +165,48 @@ harness::Columns Row::columns() const {
           {"busiest_worker_bytes", load.busiest_worker},
           {"busiest_rank_bytes", load.busiest_rank},
           {"busiest_link_bytes", load.busiest_link},
+          {"busiest_host_bytes", load.busiest_host ? static_cast<double>(*load.busiest_host) : kNone},
           {"touched_bytes", load.touched},
           {"oversubscribed", int64_t{is_oversubscribed}}};
 }
 
-void Table::print(const Row& row) {
-  using harness::format_seconds;
-  if (heading_.empty()) fmt::print("{}", kLegend);
-  if (row.config.heading() != heading_) {
-    heading_ = row.config.heading();
-    fmt::print("\n# {}{}\n", heading_, row.is_oversubscribed ? "   MORE RANKS THAN CORES: unreliable" : "");
-    fmt::print("#{:>31}{:>7}{:>7}{:>7}{:>9}{:>6} cod exc mix\n", "samples", "min", "p50", "p99", "busbw", "limit");
+void print_comment(const std::string& text) {
+  std::istringstream lines(two_columns("", text, 2));
+  for (std::string line; std::getline(lines, line);) fmt::print("#{}\n", line.substr(1));
+}
+
+void print_legend(const Case& example) {
+  fmt::print("{}", kLegend);
+  print_comment("to time a single row: --case " + example.name());
+}
+
+void print_block_heading(const Row& first) {
+  const Case& config = first.config;
+  fmt::print("\n");
+  print_comment(fmt::format("{} on {}, transport {}{}", config.operation, config.topology, config.transport,
+                            config.on_device() ? ", device memory" : ""));
+  print_comment(fmt::format("{} on {} ({}{} per rank), {}{}", counted(config.workers, "worker"),
+                            counted(config.ranks, "rank"), config.workers % config.ranks == 0 ? "" : "up to ",
+                            ceil_div(config.workers, config.ranks), counted(config.hosts, "host"),
+                            first.is_oversubscribed ? "; MORE RANKS THAN CORES" : ""));
+  std::string names, units;
+  for (const Cell& cell : cells_of(first)) {
+    names += fmt::format("{:>{}}", cell.name, cell.width);
+    units += fmt::format("{:>{}}", cell.unit, cell.width);
   }
-  const std::string what = row.config.label();
-  if (!row.has_times()) {
-    fmt::print("{} {}\n{}", harness::format_status(row.verdict), what, two_columns("", row.reason, kIndent));
+  units.erase(units.find_last_not_of(' ') + 1);
+  fmt::print("#{} status\n#{}\n", names.substr(1), units.substr(1));
+}
+
+void print_row(const Row& row) {
+  const std::string status = harness::format_status(stored_name(row.status));
+  if (row.has_times()) {
+    std::string line;
+    for (const Cell& cell : cells_of(row)) line += fmt::format(" {:>{}}", cell.text, cell.width - 1);
+    fmt::print("{} {}\n", line, status);
   } else {
-    std::string label = fmt::format("{:<6} {}", row.verdict, what);
-    const std::string samples = fmt::format(" {}", row.seconds.samples);
-    if (label.size() + samples.size() > kIndent) {
-      fmt::print("{}\n", label);
-      label.clear();
-    }
-    const std::string p99 = std::isnan(row.p99()) ? "-" : format_seconds(row.p99());
-    fmt::print("{}{:>{}}{:>7}{:>7}{:>7}{}\n", label, samples, kIndent - label.size(),
-               format_seconds(row.seconds.minimum), format_seconds(row.seconds.p50), p99, text_after_times(row));
+    const std::string label = fmt::format("{} {}:", status, size_text(row.config.bytes));
+    fmt::print("{}", two_columns(label, row.reason, label.size() + 1));
   }
   if (row.fit) print_fit(*row.fit);
   std::fflush(stdout);

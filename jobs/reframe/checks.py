@@ -100,8 +100,9 @@ class comm_bench(WholeNodes):
         self.executable_opts = [
             "--topologies=ring,exponential",
             "--operations=gossip,all_reduce",
+            "--transports=auto",
+            "--sizes=1MB",
             f"--workers={self.num_tasks}",
-            f"--ranks={self.num_tasks}",
             "--out=rows",
         ]
 

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
+import dataclasses
 import math
-from dataclasses import dataclass
 
 from skewbench.bench import comm_results, compare_comm
 from skewbench.bench.comm_results import AXES, CommResult, axis_text, grouped, why_noisy
-from skewbench.report.layout import Block, bytes_text, time_text
+from skewbench.report.layout import Block, time_text
 
-SETTINGS = [axis for axis in AXES if axis != "operation"]
-PREFIXES = {"workers": "n", "ranks": "r"}  # as in the name of a case
+SETTINGS = [*(axis for axis in AXES if axis != "operation"), "hosts"]
+PREFIXES = {"workers": "n", "ranks": "r", "hosts": "h"}  # as in the name of a case
 
 
-@dataclass
+@dataclasses.dataclass
 class Cost:
     """A row beside its float32 row, which may be itself."""
 
@@ -30,6 +30,15 @@ class Cost:
     @property
     def is_noisy(self) -> bool:
         return any(map(why_noisy, self.sources))
+
+    @property
+    def is_verified(self) -> bool:
+        return self.row["verdict"] != "UNVERIFIED"
+
+    @property
+    def bytes_fraction(self) -> float:
+        """The payload over that of float32. NaN for a single worker, which sends nothing."""
+        return self.row["payload_bytes"] / (self.plain["payload_bytes"] or math.nan)
 
     @property
     def link_bytes(self) -> int:
@@ -68,12 +77,30 @@ def compute_costs(result: CommResult) -> list[Cost]:
             encoded = [row for row in rows if row["operation"].startswith(plain["operation"] + ":")]
             if encoded and ":" not in plain["operation"]:
                 costs += [_cost(row, plain, timed) for row in [plain, *encoded]]
-    costs = [cost for cost in costs if cost.row["ranks"] > 1] or costs  # one rank sends nothing
-    varied = _varied_settings(costs)
+    return _labelled([cost for cost in costs if cost.row["ranks"] > 1] or costs)  # one rank sends nothing
+
+
+def largest(costs: list[Cost]) -> list[Cost]:
+    """Returns the costs of each operation at its largest size, on its most hosts and ranks."""
+
+    def scale(cost: Cost) -> tuple:
+        return cost.row["hosts"] or 0, cost.row["ranks"], cost.row["bytes"]
+
+    chosen = []
     for cost in costs:
-        name = cost.row["operation"] + ("" if cost.has_codec else " float32")
-        cost.label = " ".join([name, *(PREFIXES.get(axis, "") + axis_text(axis, cost.row) for axis in varied)])
-    return costs
+        if scale(cost) == max(scale(other) for other in costs if other.plain["operation"] == cost.plain["operation"]):
+            chosen.append(cost)
+    return _labelled(chosen)
+
+
+def _labelled(costs: list[Cost]) -> list[Cost]:
+    """Names each cost by its operation, and by the settings that tell it from the others."""
+    varied = _varied_settings(costs)
+    labelled = []
+    for cost in costs:
+        settings = [PREFIXES.get(axis, "") + axis_text(axis, cost.row) for axis in varied]
+        labelled.append(dataclasses.replace(cost, label=" ".join([cost.row["operation"], *settings])))
+    return labelled
 
 
 def _varied_settings(costs: list[Cost]) -> list[str]:
@@ -100,10 +127,10 @@ def _processing_seconds(row: dict, timed: list[dict]) -> tuple[float, dict]:
 
 
 def finding(costs: list[Cost]) -> str:
-    """Says whether a codec was faster than float32, by the confidence intervals of rows that are not noisy."""
-    encoded = [cost for cost in costs if cost.has_codec]
+    """Says whether a verified codec was faster than float32, by the confidence intervals of rows that are not noisy."""
+    encoded = [cost for cost in costs if cost.has_codec and cost.is_verified]
     if not encoded:
-        return "This result has no codec costs. `--operations gossip,gossip:sign` measures some."
+        return "This result has no verified codec beside float32. `--operations gossip,gossip:sign` measures some."
     if all(cost.row["ranks"] == 1 for cost in encoded):
         return "One rank sends nothing, so it cannot show whether compression pays."
     reliable = [cost for cost in encoded if not cost.is_noisy]
@@ -123,7 +150,7 @@ def finding(costs: list[Cost]) -> str:
 
 
 def table(costs: list[Cost]) -> Block:
-    """Returns bytes, codec time, round time and break-even bandwidth. Needs at least one cost."""
+    """Returns bytes, error, codec time, round time and break-even bandwidth. Needs at least one cost."""
     rows = []
     for cost in costs:
         star = "*" if cost.is_noisy else ""
@@ -134,17 +161,19 @@ def table(costs: list[Cost]) -> Block:
             codec = time_text(max(cost.codec_seconds, 0)) + star
         if not math.isnan(cost.break_even):
             bandwidth = break_even_text(cost.break_even) + star
-        rows.append(
-            [cost.label, bytes_text(cost.link_bytes), codec, comm_results.median_text(cost.row), speed_up, bandwidth]
-        )
+        label = cost.label + ("" if cost.is_verified else "?")
+        sent = "-" if math.isnan(cost.bytes_fraction) else f"{100 * cost.bytes_fraction:.3g} %"
+        error = comm_results.error_text(cost.row["codec_error"])
+        rows.append([label, sent, error, codec, comm_results.median_text(cost.row), speed_up, bandwidth])
 
     settings = []
     for axis in SETTINGS:
-        values = dict.fromkeys(axis_text(axis, cost.row) for cost in costs)
-        settings.append(f"{'vector' if axis == 'bytes' else axis} {' or '.join(values)}")
+        values = dict.fromkeys(axis_text(axis, cost.row) for cost in costs if cost.row[axis])
+        if values:
+            settings.append(f"{'size' if axis == 'bytes' else axis} {' or '.join(values)}")
     notes = [
         ", ".join(settings),
-        "bytes: the most that a rank sends or receives; "
+        "bytes: relative to float32; error: relative, on normally distributed values; "
         "codec: the slowest rank's computation beyond that of float32; round: median time",
         "break-even = bytes saved / codec time: the codec saves time if a rank's link is slower. "
         "It holds for these workers per rank, and ignores latency and accuracy.",
@@ -154,8 +183,10 @@ def table(costs: list[Cost]) -> Block:
             "on a GPU, codec times need the same rows on one rank (--ranks 1,N). "
             "That decodes each message only once, so the break-even is optimistic."
         )
+    if not all(cost.is_verified for cost in costs):
+        notes.append("?: unverified, because the codec has no reference")
     notes += comm_results.noise_notes([row for cost in costs for row in cost.sources])
-    header = ["operation", "bytes", "codec", "round", "speed-up", "break-even"]
+    header = ["operation", "bytes", "error", "codec", "round", "speed-up", "break-even"]
     return Block("Codecs beside float32, per round", header, rows, notes=notes)
 
 

@@ -18,20 +18,11 @@ from skewbench.launch.progress import advise
 from skewbench.report import layout
 from skewbench.spinner import Spinner
 
-WORKERS = 16  # comm_bench's default, unless there are more ranks
-AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations")  # any of them replaces the survey
-GPU_TRANSPORTS = ("mpi", "nccl")
+AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations", "--memory")
 HOST_ONLY_TRANSPORTS = {"shared", "baseline"}
-
 QUICK_RESULT = RESULTS / "comm-quick.h5"
-QUICK_SIZES = ("4KB", "1MB")
-QUICK_ROWS = {  # (topology, transport, operation): its name in the table
-    ("ring", "neighbours", "gossip"): "gossip on a ring, MPI neighbour collectives",
-    ("ring", "mpi", "gossip"): "gossip on a ring, MPI point-to-point",
-    ("ring", "shared", "gossip"): "gossip on a ring, shared memory",
-    ("complete", "auto", "all_reduce"): "all-reduce, deterministic",
-    ("complete", "auto", "all_reduce_library"): "all-reduce, MPI_Allreduce",
-}
+MAX_QUICK_RANKS = 16  # more would take long to start
+MIN_COMPARED_WORKERS = 16  # among a few workers, all graphs are alike
 
 
 def default_ranks(target: Target, options: list[str], nodes: int | None) -> int:
@@ -47,34 +38,48 @@ def default_ranks(target: Target, options: list[str], nodes: int | None) -> int:
     return max(2, min([ranks, *workers]))
 
 
-def run(target: Target, options: list[str], rank_counts: list[int], nodes: int | None, quick: bool) -> int:
-    """Times the rows that comm_bench's `options` choose on each of the rank counts. Returns the exit code."""
+def run(target: Target, options: list[str], rank_counts: list[int], node_counts: list[int], quick: bool) -> int:
+    """Times the rows that comm_bench's `options` choose on each of the rank or node counts. Returns the exit code.
+
+    Raises Error if the counts contradict each other or --quick.
+    """
     program = target.program("comm_bench")
-    has_axes = len(rank_counts) > 1 or any(option_value(options, axis) for axis in AXES)
     has_cases = bool(option_value(options, "--case"))
-    if quick and (has_axes or has_cases or option_value(options, "--memory")):
+    is_scaling = len(rank_counts) > 1 or len(node_counts) > 1
+    if quick and (is_scaling or has_cases or any(option_value(options, axis) for axis in AXES)):
         raise Error("--quick has its own rows, on one number of ranks")
+    if is_scaling and has_cases:
+        raise Error("--case names a whole row, so it takes one number of ranks and nodes")
     if target.cluster and target.cluster.gpus_per_rank > 1:
         gpus_per_node = target.cluster.ranks_per_node * target.cluster.gpus_per_rank  # a rank uses only one
         target.cluster = dataclasses.replace(
             target.cluster, ranks_per_node=gpus_per_node, gpus_per_rank=1, threads_per_rank=1
         )
     if target.cluster and target.cluster.reserves_gpus:
-        if has_axes or not has_cases:
-            options = _with_gpu_defaults(options, has_axes)
+        if not has_cases:
+            options = _with_device_memory(options)
         if not _uses_gpus(options):
             print("warning: the cluster file reserves GPUs, but these rows use none", file=sys.stderr)
+
+    nodes = max(node_counts, default=None)
+    if target.cluster and len(node_counts) > 1:
+        if rank_counts:
+            raise Error(
+                "several --nodes fill each node, so omit --ranks; `--nodes 8 --ranks 2,4,8` has one rank on each"
+            )
+        # comm_bench puts a row on the fewest hosts that hold its ranks.
+        rank_counts = [count * target.cluster.ranks_per_node for count in node_counts]
     ranks = max(rank_counts, default=0) or default_ranks(target, options, nodes)
     if quick and not rank_counts and not target.cluster:
-        ranks = min(ranks, WORKERS)
+        ranks = min(ranks, MAX_QUICK_RANKS)
     if nodes and nodes > ranks:
         raise Error(f"{ranks} ranks are too few for {nodes} nodes")
     if ranks == 1:
         print("note: one rank sends no messages, so these times are computation alone", file=sys.stderr)
 
     if quick:
-        options = _quick_options(ranks, options)
-    if len(rank_counts) > 1:
+        options = ["--quick", *([] if option_value(options, "--seconds") else ["--seconds=0.07"]), *options]
+    if is_scaling:
         options = [*options, "--ranks=" + ",".join(map(str, rank_counts))]
 
     stem: str | Path = option_value(options, "--out")
@@ -113,37 +118,22 @@ def _uses_gpus(options: list[str]) -> bool:
     return bool(memory_kinds & {"device", "gpu", "cuda"} or re.search(r"/r\d+/device/", " ".join(options)))
 
 
-def _with_gpu_defaults(options: list[str], has_axes: bool) -> list[str]:
-    """Adds device memory, and both MPI and NCCL, unless the options choose otherwise. The survey has both anyway."""
-    transports = option_value(options, "--transports").lower()
-    if not option_value(options, "--memory"):
-        named = set(transports.split(","))
-        memory_kinds = ["host"] if named & HOST_ONLY_TRANSPORTS else []
-        if named - HOST_ONLY_TRANSPORTS:
-            memory_kinds.append("device")
-        options = [*options, "--memory=" + ",".join(memory_kinds)]
-    if has_axes and not transports and _uses_gpus(options):
-        options = [*options, "--transports=" + ",".join(GPU_TRANSPORTS)]
-    return options
-
-
-def _quick_options(ranks: int, options: list[str]) -> list[str]:
-    memory, rows = "host", list(QUICK_ROWS)
-    if _uses_gpus(options):
-        memory = "device"
-        rows = sorted({(topology, name, operation) for topology, _, operation in rows for name in GPU_TRANSPORTS})
-    cases = []
-    for topology, transport, operation in rows:
-        for size in QUICK_SIZES:
-            cases.append(f"{topology}/n{max(WORKERS, ranks)}/r{ranks}/{memory}/{transport}/{operation}/{size}")
-    seconds = [] if option_value(options, "--seconds") else ["--seconds=0.1"]
-    return [*(f"--case={case}" for case in cases), *seconds, *options]
+def _with_device_memory(options: list[str]) -> list[str]:
+    """Adds device memory, unless the options choose a memory, or only transports that need the host's."""
+    if option_value(options, "--memory"):
+        return options
+    transports = set(option_value(options, "--transports").lower().split(","))
+    memory_kinds = ["host"] if transports & HOST_ONLY_TRANSPORTS else []
+    if transports - HOST_ONLY_TRANSPORTS:
+        memory_kinds.append("device")
+    return [*options, "--memory=" + ",".join(memory_kinds)]
 
 
 def _remove_quick_result() -> None:
     """Removes the files of an earlier --quick. Any other result stays, and comm_bench then refuses its name."""
     lines = QUICK_RESULT.with_suffix(".jsonl")  # written first, with the command line
-    if not lines.is_file() or not re.search(rb"--case=\S+/all_reduce_library/", lines.read_bytes()):
+    quick_options = rb" --quick |--case=\S+/all_reduce_library/"  # of this version, or of 2.0
+    if not lines.is_file() or not re.search(quick_options, lines.read_bytes()):
         return
     if not QUICK_RESULT.exists() or comm_results.find([QUICK_RESULT]):
         for suffix in (".h5", ".csv", ".jsonl"):
@@ -152,25 +142,28 @@ def _remove_quick_result() -> None:
 
 def quick_table(result: comm_results.CommResult) -> layout.Block:
     """Returns the median times of --quick, with a column for each size."""
-    times: dict[str, list[str]] = {name: [] for name in QUICK_ROWS.values()}
-    for row in result.rows:
-        name = QUICK_ROWS[row["topology"], row["transport"], row["operation"]]
-        times[name].append(comm_results.median_text(row))
-    first = result.rows[0]
-    title = f"One round of averaging among {first['workers']} workers on {first['ranks']} MPI ranks, median time"
-    sizes = [comm_results.size_text(row["bytes"]) for row in result.rows[: len(QUICK_SIZES)]]
+    blocks = comm_results.grouped(result.rows, *comm_results.SERIES)
+    rows = []
+    for block in blocks:
+        first = block[0]
+        times = map(comm_results.median_text, block)
+        rows.append([comm_results.operation_text(first), first["transport"], first["workers"], *times])
+    sizes = [comm_results.size_text(row["bytes"]) for row in blocks[0]]
     samples = min(row["samples"] for row in result.rows if comm_results.has_times(row))
-    notes = comm_results.noise_notes(result.rows)
-    notes.append(f"At least {samples} samples each, all verified. `skewbench bench comm` times more.")
-    rows = [[name, *cells] for name, cells in times.items()]
-    return layout.Block(title, ["vector per worker", *sizes], rows, notes=notes)
+    notes = [
+        "neighbours: MPI neighbour collectives; auto: shared memory within a host",
+        "all_reduce has a fixed summation order; all_reduce_library is MPI_Allreduce",
+        *comm_results.noise_notes(result.rows),
+        f"At least {samples} samples each, all verified. `skewbench bench comm` times more.",
+    ]
+    title = f"Median time of one round on {comm_results.counted(result.rows[0]['ranks'], 'MPI rank')}, by vector size"
+    return layout.Block(title, ["operation", "transport", "workers", *sizes], rows, labels=2, notes=notes)
 
 
 def report(result: comm_results.CommResult, folder: Path | None = None) -> None:
     """Prints the findings of a result, and writes its report into `folder`, by default NAME-report beside it."""
     folder = folder or result.path.with_name(f"{result.path.stem}-report")
-    tables = [block for name, block in comm_report.tables(result).items() if name != "rows"]
-    layout.show(*tables, *map(layout.wrap, comm_report.findings(result)))
+    layout.show(*comm_report.summary_tables(result), *map(layout.wrap, comm_report.findings(result)))
     with Spinner("Drawing the figures"):
         comm_report.write(result, folder)
     print(f"\nresult: {os.path.relpath(result.path)}")
@@ -190,6 +183,6 @@ def show_network(result: comm_results.CommResult) -> None:
         print("Repeat it on idle hosts, with a core for each rank.")
         return
     path = os.path.relpath(result.network_file)
-    workers = max(WORKERS, len(attributes["placement"].split(", ")))  # among a few workers, all graphs are alike
+    workers = max(MIN_COMPARED_WORKERS, len(attributes["placement"].split(", ")))
     purpose = f"\nTo compare graphs for {workers} workers that each have a link like the measured ones"
     advise(purpose, ["topology", "--compare", "--workers", str(workers), "--model", "40MB", "--network", path])

@@ -1,86 +1,226 @@
-"""The figures of a comm_bench result: codecs beside float32, the link matrix, and times against the vector's size."""
+"""The figures of a comm_bench result: times against size and ranks, the codecs' errors, and the link matrix."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from skewbench.bench import codec_costs, host_links
-from skewbench.bench.comm_results import CommResult, bandwidth_text, grouped, has_times, size_text, why_noisy
-from skewbench.report.figure_style import QUIET, distinct_styles, panels, plt, ticker
+from skewbench.bench import codec_costs, comm_results, host_links
+from skewbench.bench.comm_results import SERIES, CommResult, grouped, has_times, size_text, why_noisy
+from skewbench.report.figure_style import DASHES, QUIET, distinct_styles, legend_below, log_ticks, panels, plt, ticker
 from skewbench.report.figures import Drawing
-from skewbench.report.layout import bytes_text, time_text
 
 if TYPE_CHECKING:  # figure_style must be the first to import Matplotlib
     from matplotlib.axis import Axis
 
-APART = ("workers", "ranks", "memory")  # each combination has its own figures of sizes
-MAX_COLUMNS = 3  # of such a figure
+MAX_LINES_WITH_CODECS = 10  # with more, codecs appear only in their own figure
 MAX_NAMED_HOSTS = 16  # on an axis of the link matrix
-BLUE, ORANGE = "#0b7bc0", "#d55e00"
-
-
-def label_log_axis(axis: Axis, unit: str, base: int = 10) -> None:
-    """Labels the powers of `base` on a logarithmic axis: 1 kB, 10 ms."""
-    axis.set_major_locator(ticker.LogLocator(base=base))
-    axis.set_minor_locator(ticker.NullLocator())
-    axis.set_major_formatter(ticker.EngFormatter(unit))
+ORANGE = "#d55e00"
 
 
 def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
-    """Yields the figures that have data, with their names: codecs, links, sizes1, sizes2, ..."""
-    costs = codec_costs.compute_costs(result)
-    links = host_links.read(result)
+    """Yields the figures that have data, with their names: sizes1, sizes2, ..., ranks, codecs and links."""
+    rows = _drawn_rows(result)
+    by_size = [
+        _with_several(grouped(members, *SERIES), "bytes") for members in grouped(rows, "memory", "ranks", "hosts")
+    ]
+    for number, lines in enumerate(filter(None, by_size), 1):
+        yield f"sizes{number}", _sizes(lines)
+    by_ranks = _with_several(_lines_over_ranks(rows), "ranks")
+    if by_ranks:
+        yield "ranks", _ranks(by_ranks)
+    costs = [cost for cost in codec_costs.largest(codec_costs.compute_costs(result)) if cost.bytes_fraction > 0]
     if costs:
-        yield "codecs", _codecs(costs, links)
+        yield "codecs", _codecs(costs)
+    links = host_links.read(result)
     if len(links) > 1:
         yield "links", _link_matrix(links)
 
-    rows = []
-    for series in grouped(list(filter(has_times, result.rows)), *APART, "operation", "topology", "transport"):
-        if len(series) > 1:
-            rows += sorted(series, key=lambda row: row["bytes"])
-    transports = list(dict.fromkeys(row["transport"] for row in rows))
-    styles = dict(zip(transports, distinct_styles(len(transports))))
-    parts = []
-    for members in grouped(rows, *APART):
-        columns = grouped(members, "operation", "topology")
-        parts += [columns[first : first + MAX_COLUMNS] for first in range(0, len(columns), MAX_COLUMNS)]
-    for number, part in enumerate(parts, 1):
-        yield f"sizes{number}", _sizes(part, styles)
+
+def _drawn_rows(result: CommResult) -> list[dict]:
+    """Returns the rows for the figures of times."""
+    rows = [row for row in result.rows if has_times(row)]
+    plain = [row for row in rows if ":" not in row["operation"]]
+    is_crowded = len(grouped(rows, "operation", "topology", "transport")) > MAX_LINES_WITH_CODECS
+    return plain if plain and is_crowded else rows
 
 
-def _codecs(costs: list[codec_costs.Cost], links: list[host_links.Link]) -> Drawing:
-    columns: list[tuple[str, list[float], Callable[[float], str]]] = [
-        ("bytes at a rank", [cost.link_bytes for cost in costs], bytes_text),
-        ("codec time", [max(cost.codec_seconds, 0) if cost.has_codec else math.nan for cost in costs], time_text),
-        ("round time", [cost.row["t_p50_s"] for cost in costs], time_text),
-        ("break-even bandwidth", [cost.break_even for cost in costs], codec_costs.break_even_text),
-    ]
-    height = 0.26 * len(costs)
-    figure, axes, _ = panels(4, columns=4, width=1.1, height=height, gap=0.8, sharex=False, sharey=True)
-    for panel, (title, values, as_text) in zip(axes, columns):
-        lengths = [value if math.isfinite(value) else 0 for value in values]
-        bars = panel.barh(range(len(costs)), lengths, 0.65, color=[BLUE if cost.has_codec else QUIET for cost in costs])
-        panel.bar_label(bars, ["" if math.isnan(value) else as_text(value) for value in values], padding=3)
-        panel.set(title=title, xticks=[], xlim=(0, None))
-        panel.spines["bottom"].set_visible(False)
-        panel.tick_params(left=False)
-        panel.grid(False)
-    longest = np.nanmax([(cost.codec_seconds, cost.row["t_p50_s"]) for cost in costs])
-    for panel in axes[1:3]:
-        panel.set_xlim(0, 1.05 * longest)
-    axes[0].set_yticks(range(len(costs)), [cost.label + ("*" if cost.is_noisy else "") for cost in costs])
-    axes[0].invert_yaxis()
-    caption = "A codec saves time on links below its break-even bandwidth."
-    if links:
-        caption += f" The slowest link between these hosts has {bandwidth_text(min(link.bandwidth for link in links))}."
-    if any(cost.is_noisy for cost in costs):
-        caption += " Rows with a star are noisy."
-    return Drawing(figure, "Codecs beside float32", caption)
+def _with_several(lines: list[list[dict]], axis: str) -> list[list[dict]]:
+    """Returns the lines that have several values of an axis, sorted by it."""
+    return [sorted(line, key=lambda row: row[axis]) for line in lines if len(grouped(line, axis)) > 1]
+
+
+def _lines_over_ranks(rows: list[dict]) -> list[list[dict]]:
+    """Groups the rows of one size that differ in their ranks. The workers may follow the ranks."""
+    lines = []
+    for line in grouped(rows, "operation", "topology", "transport", "memory", "bytes"):
+        has_chosen_workers = len(grouped(line, "ranks", "workers")) > len(grouped(line, "ranks"))
+        lines += grouped(line, "workers") if has_chosen_workers else [line]
+    # A graph of fixed size stays on the same ranks, and only spreads over more hosts.
+    return [[min(rows, key=lambda row: row["hosts"] or 0) for rows in grouped(line, "ranks")] for line in lines]
+
+
+def _line_name(line: list[dict]) -> tuple[str, str]:
+    """Returns what a line times, and by which transport."""
+    first = line[0]
+    what = comm_results.operation_text(first)
+    if len(grouped(line, "workers")) == 1 and any(row["workers"] > row["ranks"] for row in line):
+        what += f", {first['workers']} workers"
+    if first["verdict"] == "UNVERIFIED":
+        what += ", unverified"
+    return what, first["transport"] + (" (device)" if first["memory"] == "device" else "")
+
+
+def _line_styles(lines: list[list[dict]]) -> dict[tuple[str, str], dict]:
+    """Gives each operation a colour and each transport its dashes. A single operation has a colour per transport."""
+    names = list(dict.fromkeys(map(_line_name, lines)))
+    operations = list(dict.fromkeys(what for what, _ in names))
+    transports = sorted({transport for _, transport in names})
+    if len(operations) == 1:
+        return dict(zip(names, distinct_styles(len(names))))
+    colours = dict(zip(operations, distinct_styles(len(operations))))
+    styles = {}
+    for what, transport in names:
+        styles[what, transport] = colours[what] | {"linestyle": DASHES[transports.index(transport) % len(DASHES)]}
+    return styles
+
+
+def _plot_times(panel: plt.Axes, line: list[dict], axis: str, style: dict) -> None:
+    """Plots medians against an axis, with their 95 % intervals as a band. Noisy ones are hollow."""
+    x, low, median, high = ([row[name] for row in line] for name in (axis, "t_low_s", "t_p50_s", "t_high_s"))
+    panel.fill_between(x, low, high, color=style["color"], alpha=0.15, linewidth=0)
+    panel.plot(x, median, **style)
+    for row in filter(why_noisy, line):
+        panel.plot(row[axis], row["t_p50_s"], **style | {"markersize": 6, "markerfacecolor": "white"})
+
+
+def _finish_times(figure: plt.Figure, lines: list[list[dict]], styles: dict, title: str, caption: str) -> Drawing:
+    """Labels the time axis of the first panel, and adds the legend."""
+    figure.axes[0].set(yscale="log", ylabel="time per round")
+    _label_times(figure.axes[0].yaxis)
+    legend_below(figure, {", ".join(name): style for name, style in styles.items()})
+    caption = f"Medians with their 95 % intervals. {caption}"
+    if any(why_noisy(row) for line in lines for row in line):
+        caption += " Hollow times are noisy."
+    return Drawing(figure, title, caption)
+
+
+def _label_times(axis: Axis) -> None:
+    low, high = axis.get_view_interval()
+    log_ticks(axis)
+    if high < 4 * low:  # 1, 2 and 5 might all lie outside
+        axis.set_major_locator(ticker.MaxNLocator(4))
+    axis.set_major_formatter(ticker.EngFormatter("s"))
+
+
+def _sizes(lines: list[list[dict]]) -> Drawing:
+    """Each line is a series of sizes. All are on the same ranks."""
+    has_overlap = any(line[0]["operation"] == "overlap" for line in lines)
+    figure, axes, _ = panels(3 if has_overlap else 2, "size of a vector", width=3.2, height=2.8, gap=0.9)
+    styles = _line_styles(lines)
+    for line in lines:
+        style, sizes = styles[_line_name(line)], [row["bytes"] for row in line]
+        _plot_times(axes[0], line, "bytes", style)
+        axes[1].plot(sizes, [comm_results.busbw(row) / 1e9 for row in line], clip_on=False, **style)
+        if line[0]["operation"] == "overlap":
+            axes[2].plot(sizes, [100 * row["hidden_share"] for row in line], clip_on=False, **style)
+    axes[1].set(ylabel="busbw (GB/s)", ylim=(0, None), xscale="log")
+    if has_overlap:
+        axes[2].set(ylabel="exchange hidden (%)", ylim=(0, 100))
+    ticks = _spaced_sizes([row for line in lines for row in line])
+    axes[0].set_xticks(ticks, [size_text(size) for size in ticks])
+    axes[0].set_xticks([], minor=True)
+    caption = (
+        "There is one worker per rank, unless the legend says otherwise. "
+        "busbw then includes messages within a rank. A round that only passes pointers has none."
+    )
+    return _finish_times(figure, lines, styles, f"On {comm_results.ranks_text(lines[0][0])}", caption)
+
+
+def _spaced_sizes(rows: list[dict]) -> list[int]:
+    """Returns measured sizes that lie at least a sixth of a logarithmic axis apart."""
+    sizes = sorted({row["bytes"] for row in rows}, reverse=True)
+    factor = (sizes[0] / sizes[-1]) ** (1 / 6)
+    spaced = sizes[:1]
+    for size in sizes:
+        if size * factor <= spaced[-1]:
+            spaced.append(size)
+    return spaced
+
+
+def _ranks(lines: list[list[dict]]) -> Drawing:
+    """Each line is a series of rank counts. The smallest, the middle and the largest size have a panel each."""
+    sizes = sorted({line[0]["bytes"] for line in lines})
+    shown = sorted({sizes[0], sizes[len(sizes) // 2], sizes[-1]})
+    lines = [line for line in lines if line[0]["bytes"] in shown]
+    hosts = {row["ranks"]: row["hosts"] or 1 for line in lines for row in line}
+    is_one_host = max(hosts.values()) == 1
+    x_label = "ranks" if is_one_host else "ranks (hosts)"
+    figure, axes, _ = panels(len(shown), x_label, width=7.3 / max(len(shown), 2) - 0.2, height=2.8, sharey=True)
+    styles = _line_styles(lines)
+    for line in lines:
+        _plot_times(axes[shown.index(line[0]["bytes"])], line, "ranks", styles[_line_name(line)])
+    for panel, size in zip(axes, shown):
+        panel.set(title=size_text(size), xscale="log")
+    labels = [f"{ranks}" if is_one_host else f"{ranks}\n({count})" for ranks, count in hosts.items()]
+    axes[0].set_xticks(list(hosts), labels)
+    axes[0].set_xticks([], minor=True)
+    caption = "Unless the legend gives their number, the workers grow with the ranks; the table of rows has them."
+    return _finish_times(figure, lines, styles, "Scaling", caption)
+
+
+def _codecs(costs: list[codec_costs.Cost]) -> Drawing:
+    """Shows the error and the round time against the bytes. An older result has no errors."""
+    has_errors = any(cost.row["codec_error"] > 0 for cost in costs)
+    figure, axes, _ = panels(1 + has_errors, "bytes, relative to float32", width=3.2, height=2.8, gap=0.9)
+    families = list(dict.fromkeys(cost.label for cost in costs if not cost.has_codec))
+    styles = {
+        name: style | {"linestyle": "", "markersize": 5}
+        for name, style in zip(families, distinct_styles(len(families)))
+    }
+
+    # {codec: the point that bears its name}. Of its times, that is the highest.
+    times: dict[str, tuple[float, float]] = {}
+    errors: dict[str, tuple[float, float]] = {}
+    for cost in costs:
+        if not cost.has_codec:  # it precedes its codecs
+            style = styles[cost.label]
+        name = (cost.row["operation"].partition(":")[2] or "float32") + ("" if cost.is_verified else " (unverified)")
+        hollow = {"markerfacecolor": "white"} if why_noisy(cost.row) else {}
+        seconds = cost.row["t_p50_s"]
+        axes[-1].plot(cost.bytes_fraction, seconds, **style | hollow)
+        if name not in times or seconds > times[name][1]:
+            times[name] = (cost.bytes_fraction, seconds)
+        if cost.row["codec_error"] > 0:
+            errors.setdefault(name, (cost.bytes_fraction, cost.row["codec_error"]))
+
+    axes[-1].set(xscale="log", yscale="log", ylabel="time per round")
+    _name_points(axes[-1], times)
+    _label_times(axes[-1].yaxis)
+    if has_errors:
+        axes[0].plot(*zip(*errors.values()), "o", color=QUIET, markersize=5)
+        axes[0].set(yscale="log", ylabel="relative error")
+        _name_points(axes[0], errors)
+        log_ticks(axes[0].yaxis)
+    log_ticks(axes[0].xaxis)
+    legend_below(figure, styles)
+    settings = dict.fromkeys(f"{size_text(cost.row['bytes'])} on {comm_results.ranks_text(cost.row)}" for cost in costs)
+    caption = "Lower and further left is better. Times are medians."
+    if has_errors:
+        caption += " The error is that of encoding normally distributed values once, without error feedback."
+    if any(why_noisy(cost.row) for cost in costs):
+        caption += " Hollow times are noisy."
+    return Drawing(figure, f"Codecs at {' or '.join(settings)}", caption)
+
+
+def _name_points(panel: plt.Axes, points: dict[str, tuple[float, float]]) -> None:
+    """Writes the names beside their points, slanted so that neighbours do not overlap."""
+    panel.margins(x=0.12, y=0.2)
+    for name, point in points.items():
+        panel.annotate(name, point, (4, 4), textcoords="offset points", rotation=45, rotation_mode="anchor", fontsize=8)
 
 
 def _link_matrix(links: list[host_links.Link]) -> Drawing:
@@ -111,80 +251,3 @@ def _link_matrix(links: list[host_links.Link]) -> Drawing:
         panel.grid(False)
     caption = "Darker is slower, and a cross marks an outlier. Each pair is measured in one direction, in host memory."
     return Drawing(figure, "Links between the hosts", caption)
-
-
-def _sizes(columns: list[list[dict]], styles: dict[str, dict]) -> Drawing:
-    """Each column has the rows of one operation on one topology."""
-    count = len(columns)
-    rows = [row for column in columns for row in column]
-    figure, axes, _ = panels(2 * count, "size of a vector", columns=count, width=2.3, height=1.8, gap=0.9)
-    # The limit of short vectors lies far below the times, and is cut off.
-    lowest = 10 ** math.floor(math.log10(0.8 * min(row["t_p50_s"] for row in rows)))
-    highest = 10 ** math.ceil(math.log10(1.2 * max(row["t_p50_s"] for row in rows)))
-    for above, below, members in zip(axes, axes[count:], columns):
-        for series in grouped(members, "transport"):
-            _plot_series(above, below, series, styles[series[0]["transport"]])
-        _plot_limit(above, members)
-        above.set(
-            title="{operation}, {topology}".format(**members[0]), xscale="log", yscale="log", ylim=(lowest, highest)
-        )
-        label_log_axis(above.yaxis, "s")
-        if members[0]["operation"] == "overlap":
-            below.set(title="exchange hidden (%)", ylim=(0, 100))
-        else:
-            below.set(title="busbw", ylim=(0, None))
-            below.yaxis.set_major_formatter(ticker.EngFormatter("B/s"))
-    axes[0].set_ylabel("time per round")
-    ticks = _spaced_sizes(rows)
-    axes[0].set_xticks(ticks, [size_text(size) for size in ticks])
-    axes[0].set_xticks([], minor=True)
-    lines = {label: line for panel in axes for line, label in zip(*panel.get_legend_handles_labels())}
-    figure.legend(lines.values(), lines.keys(), loc="lower left", bbox_to_anchor=(0, 1.07), ncols=2 * count)
-
-    title = "{workers} workers on {ranks} ranks, in {memory} memory".format(**rows[0])
-    caption = "Medians with their 95 % intervals, by transport. busbw is the bandwidth at the busiest worker."
-    if any(map(why_noisy, rows)):
-        caption += " Circled times are noisy."
-    return Drawing(figure, title, caption)
-
-
-def _spaced_sizes(rows: list[dict]) -> list[int]:
-    """Returns measured sizes that lie at least a quarter of a logarithmic axis apart."""
-    sizes = sorted({row["bytes"] for row in rows}, reverse=True)
-    factor = (sizes[0] / sizes[-1]) ** 0.25
-    spaced = sizes[:1]
-    for size in sizes:
-        if size * factor <= spaced[-1]:
-            spaced.append(size)
-    return spaced
-
-
-def _plot_series(above: plt.Axes, below: plt.Axes, series: list[dict], style: dict) -> None:
-    """Plots the medians of one transport, with their 95 % intervals as a band."""
-
-    def column(name: str, factor: float = 1) -> list[float]:
-        return [factor * row[name] for row in series]
-
-    label = series[0]["transport"]
-    if series[-1].get("touched_bytes") == 0:
-        label += " (passes pointers)"
-    sizes = column("bytes")
-    above.fill_between(sizes, column("t_low_s"), column("t_high_s"), color=style["color"], alpha=0.2, linewidth=0)
-    above.plot(sizes, column("t_p50_s"), label=label, **style)
-    for row in filter(why_noisy, series):
-        above.plot(row["bytes"], row["t_p50_s"], "o", color=QUIET, fillstyle="none", markersize=8)
-    if series[0]["operation"] == "overlap":
-        below.plot(sizes, column("hidden_share", 100), clip_on=False, **style)
-    else:
-        below.plot(sizes, column("bandwidth"), clip_on=False, **style)
-
-
-def _plot_limit(axes: plt.Axes, rows: list[dict]) -> None:
-    """Plots the least time that the machine allows to any of the transports."""
-    limits: dict[int, float] = {}
-    for row in rows:
-        if row["limit_share"] > 0:
-            seconds = row["limit_share"] * row["t_p50_s"]
-            limits[row["bytes"]] = min(seconds, limits.get(row["bytes"], math.inf))
-    if limits:
-        axes.plot(*zip(*sorted(limits.items())), color=QUIET, linewidth=1, linestyle="--", label="the machine's limit")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from skewbench.bench import codec_costs, comm_results, host_links
 from skewbench.bench.comm_results import CommResult, has_times, why_noisy
-from skewbench.report.layout import Block, bytes_text, time_text
+from skewbench.report.layout import Block, time_text
 
 
 def findings(result: CommResult) -> list[str]:
@@ -25,11 +25,16 @@ def _trust_finding(result: CommResult) -> str:
     rows = result.rows
     timed = [row for row in rows if has_times(row)]
     noisy = [row for row in timed if why_noisy(row)]
-    sentences = [f"{len(timed)} of {len(rows)} rows were timed and verified."]
+    verified = [row for row in timed if row["verdict"] != "UNVERIFIED"]
+    sentences = [f"{len(verified)} of {len(rows)} rows were timed and verified."]
     if "incomplete" in result.facts:
         sentences.append("The benchmark has not finished, so later rows are missing.")
-    others = collections.Counter(row["verdict"] for row in rows if not has_times(row))
-    sentences += [f"{verdict}: {count}." for verdict, count in others.items()]
+    if result.facts.get("dropped"):
+        sentences.append(f"Impossible combinations were dropped: {result.facts['dropped']}.")
+    if len(verified) < len(timed):
+        sentences.append(f"UNVERIFIED: {len(timed) - len(verified)} (their codec has no reference).")
+    others = collections.Counter(comm_results.status_text(row) for row in rows if not has_times(row))
+    sentences += [f"{status}: {count}." for status, count in others.items()]
     if noisy:
         sentences.append(f"NOISY: {len(noisy)} (in the first, {why_noisy(noisy[0])}).")
         sentences.append("Their times are unreliable, and the measured links may be too.")
@@ -53,26 +58,51 @@ def tables(result: CommResult) -> dict[str, Block]:
     return blocks
 
 
-def _rows_table(rows: list[dict]) -> Block:
-    def cell(row: dict, column: str, as_text: Callable[[float], str]) -> str:
-        value = row.get(column, math.nan)
+def summary_tables(result: CommResult) -> list[Block]:
+    """Returns what the terminal shows after the rows: the codecs at their largest size, and slow links."""
+    blocks = tables(result)
+    del blocks["rows"]
+    if "codecs" in blocks:
+        blocks["codecs"] = codec_costs.table(codec_costs.largest(codec_costs.compute_costs(result)))
+    return list(blocks.values())
+
+
+def _row_cells(row: dict) -> dict[str, object]:
+    def cell(value: float, as_text: Callable[[float], str]) -> str:
         return as_text(value) if has_times(row) and not math.isnan(value) else "-"
 
-    lines = []
-    for row in rows:
-        samples = cell(row, "samples", str)
-        if has_times(row) and row.get("rounds_per_sample", 1) > 1:
-            samples += f" × {row['rounds_per_sample']}"
-        times = [cell(row, "t_min_s", time_text), comm_results.median_text(row), cell(row, "t_p99_s", time_text)]
-        sent = cell(row, "busiest_worker_bytes", bytes_text)
-        bandwidth = cell(row, "bandwidth", lambda speed: bytes_text(speed) + "/s")
-        lines.append([row["case"], why_noisy(row) or row["reason"], samples, *times, sent, bandwidth])
+    def speed_text(bytes_per_second: float) -> str:
+        return f"{bytes_per_second / 1e9:.3g} GB/s"
+
+    return {
+        "operation": comm_results.operation_text(row),
+        "transport": row["transport"] + (" (device)" if row["memory"] == "device" else ""),
+        "size": comm_results.size_text(row["bytes"]),
+        "workers": row["workers"],
+        "ranks": row["ranks"],
+        "hosts": row["hosts"] or "-",
+        "p50": comm_results.median_text(row),
+        "mean": cell(row["t_mean_s"], time_text),
+        "p99": cell(row["t_p99_s"], time_text),
+        "algbw": cell(row["algbw"], speed_text),
+        "busbw": cell(comm_results.busbw(row), speed_text),
+        "to other hosts": cell(row["busiest_host_bytes"], lambda sent: f"{sent / row['bytes']:.3g}"),
+        "error": cell(row["codec_error"], comm_results.error_text),
+        "status": comm_results.status_text(row),
+        "note": why_noisy(row) or row["reason"],
+        "case": row["case"],
+    }
+
+
+def _rows_table(rows: list[dict]) -> Block:
+    cells = [_row_cells(row) for row in rows]
     notes = [
-        "times are per round, on the slowest rank; bytes and busbw are those of the busiest worker",
-        "n × k: n samples, each the mean of k short rounds; p99 needs 100 single rounds (--iterations 100)",
+        "times are per round, on the slowest rank; p99 needs 100 single rounds (--iterations 100)",
+        "algbw: size / mean; busbw: bytes on a worker's link / mean, or / p50 in an older file without a mean",
+        "to other hosts: the bytes that the busiest host sends, in vectors of this size",
         *comm_results.noise_notes(rows),
     ]
-    return Block("All rows", ["case", "note", "samples", "min", "p50", "p99", "bytes", "busbw"], lines, 2, notes)
+    return Block("All rows", list(cells[0]), [list(row.values()) for row in cells], 3, notes)
 
 
 def write(result: CommResult, folder: Path) -> None:

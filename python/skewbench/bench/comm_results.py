@@ -15,7 +15,10 @@ from skewbench.report.layout import bytes_text, time_text
 
 AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
 COLUMNS = {*AXES, "case", "verdict", "oversubscribed", "t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share"}
-SIZE_UNITS = {"GB": 10**9, "MB": 10**6, "kB": 10**3, "GiB": 2**30, "MiB": 2**20, "KiB": 2**10, "B": 1}
+SERIES = (*AXES[:-1], "hosts")  # rows that agree in these differ only in their size
+# Older files lack these columns.
+LATER_COLUMNS = ("t_mean_s", "algbw", "busbw", "codec_error", "busiest_host_bytes")
+SIZE_UNITS = {"GiB": 2**30, "MiB": 2**20, "KiB": 2**10, "GB": 10**9, "MB": 10**6, "KB": 10**3, "B": 1}
 
 
 @dataclass
@@ -73,13 +76,18 @@ def read(path: str | Path) -> CommResult:
     missing = sorted(COLUMNS - set(columns))
     if missing:
         raise Error(f"{path} is not a result of comm_bench: its rows have no {', '.join(missing)}")
+    count = len(columns["case"])
     if "rounds_per_sample" not in columns:  # older files have a p99 of any samples, even of seven batch means
-        columns["t_p99_s"] = [math.nan] * len(columns["case"])
+        columns["t_p99_s"] = [math.nan] * count
+    for name in LATER_COLUMNS:
+        columns.setdefault(name, [math.nan] * count)
+    is_one_host = facts.get("placement", "").count(": ") == 1
+    columns.setdefault("hosts", [1 if is_one_host else None] * count)
     return CommResult(Path(path), facts, [dict(zip(columns, values)) for values in zip(*columns.values())])
 
 
 def size_text(count: int) -> str:
-    """Formats a vector's size exactly, as briefly as possible: 1 MB, 4 KiB."""
+    """Formats a vector's size exactly, as briefly as possible and as comm_bench does: 4 KiB, 1 MB."""
     texts = [f"{count // size} {name}" for name, size in SIZE_UNITS.items() if count % size == 0]
     return min(texts, key=len)
 
@@ -89,9 +97,36 @@ def bandwidth_text(bytes_per_second: float) -> str:
     return bytes_text(8 * bytes_per_second).replace("B", "bit/s")
 
 
+def error_text(error: float) -> str:
+    """Formats a codec's relative error, which may be NaN: 0.0017, 0.60."""
+    if math.isnan(error):
+        return "-"
+    return f"{error:.2f}" if error >= 0.1 else f"{error:.2g}"
+
+
 def axis_text(axis: str, row: dict) -> str:
     """Formats a row's value of one of AXES."""
     return size_text(row[axis]) if axis == "bytes" else str(row[axis])
+
+
+def counted(count: int, noun: str) -> str:
+    """Returns a text such as "1 host" or "2 hosts"."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def operation_text(row: dict) -> str:
+    """Names a row's operation, with its topology unless it is an all-reduce: gossip on ring."""
+    if row["operation"].startswith("all_reduce"):
+        return row["operation"]
+    return f"{row['operation']} on {row['topology']}"
+
+
+def ranks_text(row: dict) -> str:
+    """Says where a row ran: 8 ranks of 2 hosts, in device memory."""
+    text = counted(row["ranks"], "rank")
+    if row["hosts"]:
+        text += f" of {counted(row['hosts'], 'host')}"
+    return text + (", in device memory" if row["memory"] == "device" else "")
 
 
 def grouped(rows: list[dict], *axes: str) -> list[list[dict]]:
@@ -103,21 +138,31 @@ def grouped(rows: list[dict], *axes: str) -> list[list[dict]]:
 
 
 def has_times(row: dict) -> bool:
-    """Returns whether a row was timed, with a correct result."""
-    return row["verdict"] in ("PASSED", "NOISY")
+    """Returns whether a row was timed, and no check has failed."""
+    return row["verdict"] in ("PASSED", "NOISY", "UNVERIFIED")
+
+
+def status_text(row: dict) -> str:
+    """Returns a row's status as comm_bench prints it."""
+    return "INVALID" if row["verdict"] == "MISTRUSTED" else row["verdict"]
+
+
+def busbw(row: dict) -> float:
+    """Returns the bus bandwidth in bytes per second, or NaN. An older file has only that of the median time."""
+    return row["bandwidth"] if math.isnan(row["t_mean_s"]) else row["busbw"]
 
 
 def why_noisy(row: dict) -> str:
     """Returns why a row's times are unreliable, or an empty string."""
-    if has_times(row) and row["oversubscribed"]:  # such rows are PASSED in older files
-        return "more ranks than cores"
-    return row["reason"] if row["verdict"] == "NOISY" else ""
+    if not has_times(row):
+        return ""
+    return "more ranks than cores" if row["oversubscribed"] else row["reason"]  # older files give no reason for that
 
 
 def median_text(row: dict) -> str:
     """Formats a row's median time, with a star if it is noisy. A row without a time shows why."""
     if not has_times(row):
-        return row["verdict"]
+        return status_text(row)
     return time_text(row["t_p50_s"]) + ("*" if why_noisy(row) else "")
 
 

@@ -14,15 +14,10 @@ import collections
 import math
 import re
 
-from skewbench.bench.comm_results import (
-    AXES,
-    CommResult,
-    axis_text,
-    has_times,
-    median_text,
-    noise_notes,
-    why_noisy,
-)
+from skewbench import Error
+from skewbench.bench import comm_results
+from skewbench.bench.comm_results import AXES, SERIES, CommResult, has_times, median_text, noise_notes, why_noisy
+from skewbench.names import first_few
 from skewbench.report import layout
 
 SAME_WITHIN = 1.05
@@ -50,37 +45,81 @@ def classify_ratio(low: float, high: float) -> str:
 
 
 def comparison(a: CommResult, b: CommResult) -> str:
-    """Returns the differing attributes, the table and a tally, in 80 columns."""
+    """Returns the differing attributes, a table for each series of sizes and a tally, in 80 columns."""
     pairs = _pairs(a.rows, b.rows)
     heading = f"A  {a.path}\nB  {b.path}"
     if not pairs:
-        return f"{heading}\n\nno case is in both files"
+        return heading
 
-    varied = [axis for axis in AXES if len({left[axis] for left, _ in pairs}) > 1]
-    title = ", ".join(f"{axis} {axis_text(axis, pairs[0][0])}" for axis in AXES if axis not in varied)
-    rows = []
+    series = collections.defaultdict(list)
     for left, right in pairs:
-        name = "/".join(axis_text(axis, left) for axis in varied)  # one column, so that verdicts fit beside it
-        rows.append([name, *_cells(left, right)])
+        series[tuple(left[axis] for axis in SERIES)].append((left, right))
+    tables = [_table(members) for members in series.values()]
+    counts = collections.Counter(row[-1] for table in tables for row in table.rows)
+
     notes = ["median of the slowest rank's time; B / A by the 95 % intervals of both medians: SAME is within 5 %"]
     notes.append("the intervals cover variation within a run, not between runs, so repeat a run to see its noise")
     notes += noise_notes([row for pair in pairs for row in pair])
-    notes += [f"{word}: {meaning}" for word, meaning in UNLIKE.items() if any(row[-1] == word for row in rows)]
+    notes += [f"{word}: {meaning}" for word, meaning in UNLIKE.items() if counts[word]]
     if max(len(a.rows), len(b.rows)) > len(pairs):
         notes.append(f"cases in one file only: {len(a.rows) - len(pairs)} in A, {len(b.rows) - len(pairs)} in B")
-    table = layout.Block(title, ["/".join(varied), "A", "B", "B / A", ""], rows, notes=notes)
-
-    counts = collections.Counter(row[-1] for row in rows)
+    tables[-1].notes = notes
     tally = ", ".join(f"{counts[word]} {word}" for word in dict.fromkeys([*WORDS, *counts]) if counts[word])
-    return "\n\n".join(filter(None, [heading, _differences(a, b), layout.as_text(table), f"B is {tally}"]))
+    return "\n\n".join(filter(None, [heading, _differences(a, b), *map(layout.as_text, tables), f"B is {tally}"]))
+
+
+def require_comparable(a: CommResult, b: CommResult) -> None:
+    """Raises Error unless both files have a row that measures the same thing."""
+    if all(_why_unlike(*pair) for pair in _pairs(a.rows, b.rows)):
+        raise Error(
+            "no rows match: they must agree in their case, their number of hosts, their edges and their sampling"
+        )
+
+
+def require_within(a: CommResult, b: CommResult, percent: float) -> str:
+    """Raises Error if a row of `b` is slower by more than `percent` over its whole interval, or if `b` cannot tell.
+
+    Otherwise returns a sentence that says how many rows were judged.
+    """
+    if "incomplete" in b.facts:
+        raise Error(f"{b.path} is unfinished")
+    pairs = [(left, right) for left, right in _pairs(a.rows, b.rows) if has_times(left)]
+    lost = [f"{right['case']} ({comm_results.status_text(right)})" for _, right in pairs if not has_times(right)]
+    if lost:
+        raise Error(f"these rows have a time in A, but none in B: {first_few(lost)}")
+    judged = [pair for pair in pairs if _is_judged(*pair)]
+    if not judged:
+        raise Error("no row can be judged: each is noisy, or has too few samples for an interval")
+    slower = [right["case"] for left, right in judged if not ratio_interval(left, right)[0] <= 1 + percent / 100]
+    if slower:
+        raise Error(f"slower by more than {percent:g} % in {len(slower)} of {len(judged)} rows: {first_few(slower)}")
+    return f"No row is slower by more than {percent:g} %. {len(judged)} of A's {len(a.rows)} rows could be judged."
+
+
+def _is_judged(a: dict, b: dict) -> bool:
+    return not (_why_unlike(a, b) or why_noisy(a) or why_noisy(b) or math.isnan(ratio_interval(a, b)[0]))
 
 
 def _pairs(a: list[dict], b: list[dict]) -> list[tuple[dict, dict]]:
-    """Pairs the rows of the same case. Repeats are paired in their order."""
+    """Pairs the rows of the same case on as many hosts, if both files say so. Repeats are paired in their order."""
+    axes = (*AXES, "hosts") if all(row["hosts"] for row in a + b) else AXES
     unpaired = collections.defaultdict(list)
     for row in b:
-        unpaired[row["case"]].append(row)
-    return [(row, unpaired[row["case"]].pop(0)) for row in a if unpaired[row["case"]]]
+        unpaired[tuple(row[axis] for axis in axes)].append(row)
+    pairs = []
+    for row in a:
+        candidates = unpaired[tuple(row[axis] for axis in axes)]
+        if candidates:
+            pairs.append((row, candidates.pop(0)))
+    return pairs
+
+
+def _table(pairs: list[tuple[dict, dict]]) -> layout.Block:
+    first = pairs[0][0]
+    workers = comm_results.counted(first["workers"], "worker")
+    title = f"{comm_results.operation_text(first)}, {first['transport']}: {workers} on {comm_results.ranks_text(first)}"
+    rows = [[comm_results.size_text(left["bytes"]), *_cells(left, right)] for left, right in pairs]
+    return layout.Block(title, ["size", "A", "B", "B / A", ""], rows)
 
 
 def _why_unlike(a: dict, b: dict) -> str:
@@ -94,7 +133,7 @@ def _why_unlike(a: dict, b: dict) -> str:
 
 def _cells(a: dict, b: dict) -> list[str]:
     """Returns both times, their ratio and its word."""
-    failures = {row["verdict"] for row in (a, b) if not has_times(row)}
+    failures = {comm_results.status_text(row) for row in (a, b) if not has_times(row)}
     if failures:
         return ["", "", "", " | ".join(sorted(failures))]
     if _why_unlike(a, b):

@@ -20,6 +20,15 @@ TRAIN_PARTS = ("models", "training", "memory", "start-up")
 DEVICES = {"cpu": "host", "gpu": "cuda", "host": "host", "cuda": "cuda"}
 
 
+def parse_counts(_context: click.Context, _option: click.Parameter, text: str | None) -> list[int]:
+    """Returns the numbers of a list such as 2,4,8."""
+    if text is None:
+        return []
+    if not re.fullmatch(r"[1-9]\d*(,[1-9]\d*)*", text):
+        raise click.BadParameter(f"expected positive numbers, as in 2,4,8, not '{text}'")
+    return [int(count) for count in text.split(",")]
+
+
 def benchmark(function: Callable[..., int]) -> Callable[..., None]:
     """Adds --cluster and --dry-run. The function gets them as a Target, and returns the exit code."""
 
@@ -44,26 +53,25 @@ def command() -> None:
 
 @command.command("comm", cls=ProgramCommand, program="comm_bench")
 @click.option("--quick", is_flag=True, help="Run a small subset, in a few seconds.")
-@click.option("--ranks", metavar="N[,N...]", help="MPI processes. [one per core or GPU, at least 2]")
-@click.option("--nodes", type=POSITIVE, metavar="N", help="With --cluster. [from the cluster file]")
+@click.option(
+    "--ranks", metavar="N[,N...]", callback=parse_counts, help="MPI processes. [one per core or GPU, at least 2]"
+)
+@click.option("--nodes", metavar="N[,N...]", callback=parse_counts, help="With --cluster. [from the cluster file]")
 @benchmark
-def bench_comm(target: Target, quick: bool, ranks: str | None, nodes: int | None, options: tuple[str, ...]) -> int:
+def bench_comm(target: Target, quick: bool, ranks: list[int], nodes: list[int], options: tuple[str, ...]) -> int:
     """Time gossip, RelaySum, all-reduce, codecs and links.
 
     \b
-        skewbench bench comm --transports neighbours,mpi --sizes 4:16M:4
-        skewbench bench comm --cluster jobs/clusters/cpu.toml --nodes 4
+        skewbench bench comm --operations gossip,all_reduce --sizes 4:16M:4
+        skewbench bench comm --cluster jobs/clusters/cpu.toml --nodes 1,2,4,8
 
-    Without options that select rows, it sweeps sizes, operations, topologies and codecs. There are 16 workers, or one
-    per rank if that is more. If the cluster file reserves GPUs, it times MPI and NCCL on them. `skewbench report` opens
-    the result again.
+    The default run times each of them over sizes, with one worker per rank unless a graph needs more. An option
+    replaces one of its axes. Several rank or node counts measure scaling in one job. If the cluster file reserves GPUs,
+    it times MPI and NCCL on them. `skewbench report` opens the result again.
     """
     if nodes and not target.cluster:
         raise click.UsageError("--nodes needs --cluster FILE.")
-    if ranks and not re.fullmatch(r"[1-9]\d*(,[1-9]\d*)*", ranks):
-        raise click.UsageError(f"--ranks needs positive numbers, as in 2,4,8, not '{ranks}'.")
-    rank_counts = [int(count) for count in ranks.split(",")] if ranks else []
-    return comm.run(target, list(options), rank_counts, nodes, quick)
+    return comm.run(target, list(options), ranks, nodes, quick)
 
 
 @command.command("kernels", cls=ProgramCommand, program="bench_kernels")
@@ -123,6 +131,23 @@ def bench_gpu(target: Target, options: tuple[str, ...]) -> int:
 @command.command("compare")
 @click.argument("a", metavar="A.h5", type=Path)
 @click.argument("b", metavar="B.h5", type=Path)
-def compare(a: Path, b: Path) -> None:
-    """Compare two results of `bench comm`, row by row."""
-    layout.show(compare_comm.comparison(comm_results.read(a), comm_results.read(b)))
+@click.option(
+    "--tolerance",
+    type=click.FloatRange(min=0),
+    metavar="PERCENT",
+    help="Fail if a row of B is slower by more than this, beyond its interval.",
+)
+def compare(a: Path, b: Path, tolerance: float | None) -> None:
+    """Compare two results of `bench comm`, row by row.
+
+    \b
+        skewbench bench compare january.h5 february.h5 --tolerance 10
+
+    It fails if no rows match. With --tolerance, it also fails if B is unfinished, if a row has a time only in A, or if
+    every row is too noisy to judge.
+    """
+    results = comm_results.read(a), comm_results.read(b)
+    layout.show(compare_comm.comparison(*results))
+    compare_comm.require_comparable(*results)
+    if tolerance is not None:
+        layout.show(layout.wrap(compare_comm.require_within(*results, tolerance)))

@@ -41,97 +41,71 @@ class BenchCommTest(FolderTest):
             self.assertEqual(len(own), 1, errors)
             self.assertRegex(own[0], expected_message)
 
-    def test_default_workers_follow_the_ranks_unless_the_graph_has_a_fixed_size(self):
-        codes, output, errors = self.run_on(17, "--topologies=ring,social_network", "--sizes=4B", *SHORT)
-        self.assertEqual(codes, 17 * [0], errors)
-        self.assertIn("ring/n17/r17/", output)
-        self.assertIn("social_network/n32/r17/", output)
-        self.assertNotIn("SKIPPED", output)
+    def rows_of(self, ranks, options):
+        """Returns the rows of a run that must succeed, and its output."""
+        codes, output, errors = self.run_on(ranks, *options.split(), "--iterations=1", "--out=rows")
+        self.assertEqual(codes, ranks * [0], output + errors)
+        self.assertLessEqual(max(map(len, output.splitlines())), 80, output)
+        return [json.loads(line) for line in (self.folder / "rows.jsonl").read_text().splitlines()[1:]], output
+
+    def test_the_default_run_has_a_block_for_each_series_on_each_rank_count(self):
+        rows, output = self.rows_of(3, "--ranks 2,3 --sizes 8,4K")
+        self.assertEqual(output.count(" status\n"), len(rows) / 2)
+        self.assertIn("# all_reduce_library on complete, transport auto\n# 3 workers on 3 ranks (1 per rank)", output)
+        self.assertIn("social_network, transport neighbours\n# 32 workers on 3 ranks (up to 11 per rank)", output)
+        for row in rows:
+            self.assertIn(row["verdict"], ("PASSED", "NOISY"))
+            self.assertEqual("codec_error" in row, ":" in row["operation"])
+            self.assertAlmostEqual(row["algbw"] * row["t_mean_s"], row["bytes"])
+            self.assertEqual((row["hosts"], row["busiest_host_bytes"]), (1, 0))
+
+    def test_an_impossible_combination_is_dropped_with_one_line(self):
+        options = "--topologies double_binary_trees,social_network --workers 4 --operations gossip,relay_sum"
+        rows, output = self.rows_of(1, f"{options} --transports mpi --sizes 4,8,16")
+        self.assertEqual([row["bytes"] for row in rows], [8, 16, 8, 16])
+        self.assertEqual(output.count("# dropped: "), 2, output)
+        self.assertRegex(output.replace("\n#", ""), "at least 8 B, not 4 B")
 
     def test_a_row_runs_again_by_its_name(self):
         out = self.folder / "deeper/rows"
-        codes, output, errors = self.run_on(
-            2,
-            "--workers",
-            "4",
-            "--ranks",
-            "1,2",
-            "--sizes",
-            "4B,64KB",
-            "--operations",
-            "gossip,gossip:qsgd:levels=3,norm=two,relay_sum",
-            "--out",
-            str(out),
-            *SHORT,
-        )
+        options = "--ranks 1,2 --sizes 4B,64KB --transports auto --operations gossip,gossip:qsgd:levels=3,norm=two"
+        codes, output, errors = self.run_on(2, *options.split(), "--out", str(out), *SHORT)
         self.assertEqual(codes, [0, 0], output + errors)
-        self.assertLessEqual(max(map(len, output.splitlines())), 80, output)
         facts, *rows = map(json.loads, Path(f"{out}.jsonl").read_text().splitlines())
         self.assertGreater(facts["latency_s"], 0)
         self.assertRegex(facts["placement"], ": 0-1$")
-        verdicts = [row["verdict"].replace("NOISY", "PASSED") for row in rows]  # the machine may be busy
-        self.assertEqual(verdicts, 2 * (4 * ["PASSED"] + 2 * ["SKIPPED"]), output)
-        self.assertIn("needs a tree", rows[4]["reason"])
         name = "ring/n4/r2/host/auto/gossip:qsgd:levels=3,norm=two/64KB"
-        self.assertEqual(rows[9]["case"], name)
-        self.assertLessEqual(rows[9]["t_low_s"], rows[9]["t_p50_s"])
-        self.assertLess(rows[9]["payload_bytes"], rows[7]["payload_bytes"])
+        self.assertEqual(rows[7]["case"], name)
+        self.assertLessEqual(rows[7]["t_low_s"], rows[7]["t_p50_s"])
+        self.assertLess(rows[7]["payload_bytes"], rows[3]["payload_bytes"])
         with open(f"{out}.csv") as file:
             self.assertEqual([row["case"] for row in csv.DictReader(file)], [row["case"] for row in rows])
 
-        codes, output, errors = self.run_on(2, "--case", name, *SHORT)
-        self.assertEqual(codes, [0, 0], errors)
-        heading = next(line for line in output.splitlines() if line.startswith("# ring"))
-        row = next(line for line in output.splitlines() if line.startswith(("PASSED", "NOISY")))
-        self.assertEqual(heading.split()[1] + "/" + row.split()[1], name)
+        (again,), _ = self.rows_of(2, f"--case {name}")
+        self.assertEqual((again["case"], again["payload_bytes"]), (name, rows[7]["payload_bytes"]))
 
     def test_a_range_of_sizes_is_fitted_unless_only_pointers_are_passed(self):
-        codes, output, errors = self.run_on(
-            2,
-            "--workers",
-            "2",
-            "--sizes",
-            "4:1M:64",
-            "--transports",
-            "mpi,shared",
-            "--operations",
-            "exchange,overlap",
-            "--out",
-            "rows",
-            *SHORT,
-        )
-        self.assertEqual(codes, [0, 0], output + errors)
-        self.assertLessEqual(max(map(len, output.splitlines())), 80, output)
-        _, *rows = map(json.loads, (self.folder / "rows.jsonl").read_text().splitlines())
+        rows, output = self.rows_of(2, "--sizes 4:1M:64 --transports mpi,shared --operations exchange,overlap")
         self.assertEqual([row["bytes"] for row in rows], 4 * [4, 256, 16384, 2**20])
         self.assertEqual(
-            [row["case"] for row in rows if "fit_worst_factor" in row], ["ring/n2/r2/host/mpi/exchange/1048576B"]
+            [row["case"] for row in rows if "fit_worst_factor" in row], ["ring/n2/r2/host/mpi/exchange/1MiB"]
         )
         self.assertEqual(output.count("# fit: latency"), 1)
-        self.assertEqual(["hidden_share" in row for row in rows], 2 * (4 * [False] + 4 * [True]))
-        self.assertRegex(output, r"(PASSED|NOISY ) overlap/1MiB .* \d+% of \S+ hidden")
-        self.assertRegex(output.partition("/shared")[2], r"(PASSED|NOISY ) exchange/1MiB( +\S+){4} +- +- ")
+        self.assertEqual(["hidden_share" in row for row in rows], 8 * [False] + 8 * [True])
+        self.assertRegex(output, r"p99 compute +hidden status")
+        self.assertRegex(output.partition("transport shared")[2], r"1 MiB +1( +[\d.]+){2}( +-){4} ")
 
     def test_iterations_are_single_rounds_and_a_hundred_give_a_p99(self):
-        codes, output, errors = self.run_on(1, "--sizes", "4", "--iterations", "100", "--out", "rows")
+        options = "--operations all_reduce --sizes 4 --iterations 100 --out rows"
+        codes, output, errors = self.run_on(1, *options.split())
         self.assertEqual(codes, [0], errors)
         _, row = map(json.loads, (self.folder / "rows.jsonl").read_text().splitlines())
         self.assertEqual((row["samples"], row["rounds_per_sample"]), (100, 1))
         self.assertGreaterEqual(row["t_p99_s"], row["t_p50_s"])
-        self.assertRegex(output, r"gossip/4B +100( +[\d.]+[um]?s){3} ")
-
-    def rows_of(self, ranks, options):
-        codes, _, errors = self.run_on(ranks, *options.split(), "--iterations=1", "--out=rows")
-        self.assertEqual(codes, ranks * [0], errors)
-        return [json.loads(line) for line in (self.folder / "rows.jsonl").read_text().splitlines()[1:]]
-
-    def test_a_vector_that_is_too_short_for_two_trees_is_skipped(self):
-        rows = self.rows_of(1, "--topologies double_binary_trees --sizes 4,8 --operations gossip,relay_sum")
-        self.assertEqual([row["verdict"] == "SKIPPED" for row in rows], [True, False, True, False])
-        self.assertIn("at least 8 B, not 4 B", rows[0]["reason"])
+        self.assertRegex(output, r"4 B +100( +[\d.]+){3} ")
 
     def test_the_cost_of_a_star_is_that_of_its_hub(self):
-        (row,) = self.rows_of(3, "--topologies star --workers 12 --sizes 1KB --transports mpi")
+        (row,), _ = self.rows_of(3, "--topologies star --workers 12 --sizes 1KB --transports mpi")
         self.assertEqual((row["busiest_rank_bytes"], row["busiest_link_bytes"]), (4000, 8000))
         self.assertGreater(row["processing_s"], row["mix_s"])  # the maximum and the mean of one sample
 
@@ -141,12 +115,12 @@ class BenchCommTest(FolderTest):
             ("baseline", "4.1GB", "below 2 GiB"),
             ("auto", "100TB", "memory"),
         ):
-            codes, output, errors = self.run_on(2, "--workers", "2", "--transports", transport, "--sizes", size)
+            codes, output, errors = self.run_on(2, "--case", f"ring/n2/r2/host/{transport}/gossip/{size}")
             self.assertEqual(codes, [0, 0], output + errors)
-            self.assertRegex(" ".join(output.split()), f"SKIPPED gossip/.*{reason}")
+            self.assertRegex(" ".join(output.split()), f"SKIPPED .*{reason}")
 
     def test_a_row_beyond_the_address_limit_does_not_cost_the_others(self):
-        options = "--workers 3 --transports mpi --sizes 4KB,200MB,1GB,8KB --iterations 1 --out rows"
+        options = "--topologies ring --workers 3 --transports mpi --sizes 4KB,200MB,1GB,8KB --iterations 1 --out rows"
         codes, output, errors = self.run_on(2, *options.split(), before="ulimit -v 1500000")
         self.assertEqual(codes, [0, 0], output + errors)
         rows = comm_results.read(self.folder / "rows.h5").rows
@@ -156,16 +130,19 @@ class BenchCommTest(FolderTest):
         edges = self.folder / "edges.txt"
         edges.write_text("0 1\n2 3\n")
         self.rejected("does not connect all of 4 workers", "--topologies", f"file:{edges}", "--workers", "4")
-        self.rejected("needs a tree", "--operations", "relay_sum")
+        self.rejected("needs a tree", "--case", "ring/n4/r2/host/auto/relay_sum/4B")
         self.rejected("would keep -0.2 of its own vector", "--topologies", "ring@edge:0.6")
         self.rejected("multiple of 4 B, not 6B", "--sizes", "6B")
         self.rejected("MIN <= MAX and FACTOR >= 2, not 1M:4", "--sizes", "1M:4")
         self.rejected("transport nccl needs vectors on a CUDA device", "--transports", "nccl")
-        self.rejected("did you mean 'neighbours'", "--transports", "neighbour")
+        self.rejected("did you mean 'neighbours'", "--transports", "mpi,neighbour")
         self.rejected("device", "--memory", "device")
         self.rejected("needs 3 ranks, but 2 were started", "--ranks", "3")
         self.rejected("a rank hosts at least one worker", "--workers", "1")
-        self.rejected("did you mean 'gossip'", "--operations", "gosip")
+        self.rejected("did you mean 'gossip'", "--operations", "all_reduce,gosip")
+        self.rejected("did you mean 'sign'", "--operations", "gossip,gossip:sing")
+        self.rejected("did you mean 'ring'", "--topologies", "star,rnig")
+        self.rejected("cannot be combined with --sizes", "--case", "ring/n2/r2/host/auto/gossip/4B", "--sizes", "8")
         self.rejected("topology complete, not ring", "--case", "ring/n2/r2/host/auto/all_reduce/4B")
         self.rejected("is written TOPOLOGY/nWORKERS", "--case", "ring")
 

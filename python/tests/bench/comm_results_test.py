@@ -7,7 +7,7 @@ import h5py
 import pytest
 
 from skewbench import Error
-from skewbench.bench import codec_costs, comm_report, comm_results, compare_comm, host_links
+from skewbench.bench import codec_costs, comm_figure, comm_report, comm_results, compare_comm, host_links
 from tests.fixture import FolderTest
 
 
@@ -17,6 +17,7 @@ def row(time=1e-3, spread=0.01, **given):
         "topology": "ring",
         "workers": 16,
         "ranks": 2,
+        "hosts": 1,
         "operation": "gossip",
         "transport": "shared",
         "memory": "host",
@@ -28,6 +29,7 @@ def row(time=1e-3, spread=0.01, **given):
         "t_high_s": time * (1 + spread),
         "oversubscribed": 0,
         "limit_share": 0.5,
+        "codec_error": math.nan,
         **given,
     }
     found.setdefault("bandwidth", 2.0 * found["bytes"] / time)
@@ -79,7 +81,7 @@ class CommResultsTest(FolderTest):
         text = self.compare(left, [*right, row(ranks=1)])
         self.assertRegex(text, r"64 MB +1.00 ms +500 us +0.49-0.51 +FASTER\n")
         self.assertRegex(text, r"1 MB +1.00 ms +1.00 ms +0.98-1.02 +SAME\n")
-        self.assertRegex(text, r"1 kB +1.00 ms +2.00 ms +1.96-2.04 +SLOWER\n")
+        self.assertRegex(text, r"1 KB +1.00 ms +2.00 ms +1.96-2.04 +SLOWER\n")
         self.assertRegex(text, r"\n4 B +INCORRECT\n")
         self.assertIn("in one file only: 0 in A, 1 in B", text)
         self.assertIn("B is 1 FASTER, 1 SLOWER, 1 SAME, 1 INCORRECT", text)
@@ -88,7 +90,7 @@ class CommResultsTest(FolderTest):
     def test_sizes_are_exact(self):
         sizes = (4, 1500, 4096, 256_000, 2**20, 16 * 10**6)
         self.assertEqual(
-            list(map(comm_results.size_text, sizes)), ["4 B", "1500 B", "4 KiB", "256 kB", "1 MiB", "16 MB"]
+            list(map(comm_results.size_text, sizes)), ["4 B", "1500 B", "4 KiB", "256 KB", "1 MiB", "16 MB"]
         )
 
     def test_differing_environments_are_listed(self):
@@ -96,7 +98,6 @@ class CommResultsTest(FolderTest):
         self.assertRegex(text, r"latency_s\n  A  1e-06\n  B  2e-06\nmpi\n  A  -\n  B  MPICH 4\n")
         self.assertNotIn("bandwidth_limit", text)
         self.assertRegex(self.compare([row()], [row(5e-4, oversubscribed=1)]), r"1.00 ms +500 us\* .* UNCLEAR\n")
-        self.assertIn("no case is in both files", self.compare([row()], [row(workers=3)]))
 
     def test_rejects_other_files(self):
         for content in (b"", b"text"):
@@ -107,23 +108,63 @@ class CommResultsTest(FolderTest):
             Error, "its rows have no transport", comm_results.read, write(self.folder / "x.h5", lacking)
         )
 
-    def test_rows_without_bandwidth_are_drawn_and_named(self):
-        none = {"bandwidth": float("nan"), "limit_share": float("nan"), "touched_bytes": 0, "hidden_share": 0.5}
+    def test_rows_without_bandwidth_are_drawn(self):
+        none = {"bandwidth": float("nan"), "limit_share": float("nan"), "hidden_share": 0.5}
         rows = [
             row(bytes=size, operation=operation, **none)
             for operation in ("exchange", "overlap")
             for size in (10**4, 10**6)
         ]
         comm_report.write(comm_results.read(write(self.folder / "comm.h5", rows)), self.folder)
-        figure = (self.folder / "figures/sizes1.svg").read_text()
-        self.assertIn("shared (passes pointers)", figure)
-        self.assertIn("exchange hidden", figure)
+        self.assertIn("exchange hidden", (self.folder / "figures/sizes1.svg").read_text())
+
+
+@pytest.mark.parametrize(
+    "later, facts, error",
+    [
+        ([row(1.11e-3), row(9e-3, bytes=4, verdict="NOISY", reason="busy")], {}, ""),
+        ([row(2e-3, spread=0.5)], {}, ""),
+        ([row(1.13e-3), row(bytes=4)], {}, "slower by more than 10 % in 1 of 2 rows"),
+        ([row(), row(bytes=4, verdict="INCORRECT")], {}, "a time in A, but none in B"),
+        ([row()], {"incomplete": "yes"}, "is unfinished"),
+        ([row(verdict="NOISY", reason="busy")], {}, "no row can be judged"),
+        ([row(workers=3), row(hosts=2)], {}, "no rows match"),
+    ],
+)
+def test_a_comparison_guards_a_later_run(cli, tmp_path, later, facts, error):
+    write(tmp_path / "a.h5", [row(), row(bytes=4)])
+    write(tmp_path / "b.h5", later, **facts)
+    assert error in cli("bench", "compare", "a.h5", "b.h5", "--tolerance", "10", code=1 if error else 0).stderr
+
+
+def test_an_older_file_gets_the_newer_columns_and_matches_a_newer_one(tmp_path):
+    older = {name: value for name, value in row(bytes=2**20).items() if name not in ("hosts", "codec_error")}
+    old = comm_results.read(write(tmp_path / "a.h5", [older | {"case": "1048576B"}], placement="a: 0, b: 1"))
+    new = comm_results.read(write(tmp_path / "b.h5", [row(bytes=2**20, hosts=2)]))
+    assert compare_comm.comparison(old, new).endswith("B is 1 SAME")
+    table = comm_report.tables(old)["rows"]
+    cells = dict(zip(table.header, table.rows[0]))
+    assert [cells[name] for name in ("hosts", "mean", "algbw", "busbw")] == ["-", "-", "-", "2.1 GB/s"]
+
+
+def test_operations_share_their_axes_against_size_and_ranks(tmp_path):
+    rows = [
+        row(operation=operation, ranks=ranks, workers=ranks, bytes=size)
+        for operation in ("gossip", "all_reduce")
+        for ranks in (2, 4)
+        for size in (4, 4096)
+    ]
+    drawings = dict(comm_figure.drawings(comm_results.read(write(tmp_path / "comm.h5", rows))))
+    drawn = {name: [list(line.get_xdata()) for line in each.figure.axes[0].lines] for name, each in drawings.items()}
+    comm_figure.plt.close("all")
+    assert drawn == {"sizes1": 2 * [[4, 4096]], "sizes2": 2 * [[4, 4096]], "ranks": 2 * [[2, 4]]}
 
 
 def codec_rows(**given):
     """Returns float32, and a codec that saves 1.5 MB for 3 ms more computation."""
-    plain = row(0.02, busiest_link_bytes=2_000_000, processing_s=0.001, **given)
-    return [plain, row(0.008, operation="gossip:sign", busiest_link_bytes=500_000, processing_s=0.004, **given)]
+    plain = row(0.02, busiest_link_bytes=2_000_000, payload_bytes=400, processing_s=0.001, **given)
+    sent = {"busiest_link_bytes": 500_000, "payload_bytes": 100}
+    return [plain, row(0.008, operation="gossip:sign", processing_s=0.004, codec_error=0.6, **sent, **given)]
 
 
 def compute_costs(rows):
@@ -133,8 +174,8 @@ def compute_costs(rows):
 def test_a_codec_is_compared_with_float32_of_the_same_settings():
     costs = compute_costs([codec_rows(bytes=4)[0], *codec_rows(), codec_rows(transport="mpi")[1]])
     assert codec_costs.table(costs).rows == [
-        ["gossip float32", "2 MB", "-", "20.0 ms", "-", "-"],
-        ["gossip:sign", "500 kB", "3.00 ms", "8.00 ms", "2.50x", "4 Gbit/s"],
+        ["gossip", "100 %", "-", "-", "20.0 ms", "-", "-"],
+        ["gossip:sign", "25 %", "0.60", "3.00 ms", "8.00 ms", "2.50x", "4 Gbit/s"],
     ]
     assert "gossip:sign, is 2.50x faster" in codec_costs.finding(costs)
     assert codec_costs.break_even(saved_bytes=-8, extra_seconds=-1) == 0
@@ -153,6 +194,15 @@ def test_a_noisy_float32_row_gives_no_winner():
     costs = compute_costs([plain | {"verdict": "NOISY", "reason": "busy"}, encoded])
     assert "too uncertain" in codec_costs.finding(costs)
     assert codec_costs.table(costs).rows[1][-2:] == ["2.50x*", "4 Gbit/s*"]
+
+
+def test_an_unverified_codec_is_marked_and_wins_nothing():
+    plain, encoded = codec_rows()
+    result = comm_results.CommResult(None, {}, [plain, encoded | {"verdict": "UNVERIFIED"}])
+    assert codec_costs.table(codec_costs.compute_costs(result)).rows[1][0] == "gossip:sign?"
+    compression, _, trust = comm_report.findings(result)
+    assert "no verified codec" in compression
+    assert "1 of 2 rows were timed and verified. UNVERIFIED: 1" in trust
 
 
 def test_codec_times_on_a_gpu_come_from_one_rank_and_never_from_phases():

@@ -25,13 +25,14 @@ PROGRAMS = {
 
 def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
     output = cli("bench", "comm", "--quick", "--seconds", "0.001", **ONE_CORE).stdout
-    assert "16 workers on 2 MPI ranks" in output
-    assert re.search(r"neighbour collectives( +[\d.]+ [um]?s\*){2}\n", output), output
+    assert "on 2 MPI ranks" in output
+    for transport in ("auto", "neighbours"):
+        assert re.search(rf"gossip on ring +{transport} +4( +[\d.]+ [um]?s\*){{2}}\n", output), output
     assert "more ranks than cores" in output
     assert "--network" not in output
     assert "the run was disturbed" in (tmp_path / "results/bench/comm-quick.network.csv").read_text()
     assert max(map(len, output.splitlines())) <= 80
-    assert len(comm_results.read(tmp_path / "results/bench/comm-quick.h5").rows) == 10
+    assert len(comm_results.read(tmp_path / "results/bench/comm-quick.h5").rows) == 14
 
 
 def test_only_the_quick_result_is_ever_replaced(cli, tmp_path):
@@ -47,26 +48,29 @@ def test_only_the_quick_result_is_ever_replaced(cli, tmp_path):
 def test_only_rows_on_the_same_edges_are_compared(cli, tmp_path):
     for name, edges in (("a", "0 1\n1 2\n"), ("b", "0 1\n0 2\n")):
         write_file(tmp_path / "graph.txt", edges)
-        options = f"--topologies file:graph.txt,ring --workers 3 --sizes 4 --iterations 1 --out {name}"
+        options = (
+            f"--topologies file:graph.txt,ring --transports auto --workers 3 --sizes 4 --iterations 1 --out {name}"
+        )
         assert capture([BUILD / "bin/comm_bench", *options.split()], cwd=tmp_path)[0] == 0
     assert cli("bench", "compare", "a.h5", "b.h5").stdout.endswith(", 1 OTHER GRAPH\n")
 
 
 def test_a_result_is_drawn_and_can_be_compared(cli):
-    output = cli("bench", "comm", "--workers", "2", "--ranks", "1,2", "--sizes", "4,4KB", "--seconds", "0.001").stdout
+    output = cli("bench", "comm", *"--operations all_reduce --ranks 1,2 --sizes 4,4K --seconds 0.001".split()).stdout
     result = re.search(r"^result: (results/bench/comm-\S+)\.h5$", output, re.MULTILINE)[1]
     assert f"report: {result}-report/report.html" in output
     comparison = cli("bench", "compare", f"{result}.h5", f"{result}.h5").stdout
-    assert len(re.findall(r"^[12]/4 k?B .*(SAME|UNCLEAR)$", comparison, re.MULTILINE)) == 4, comparison
+    assert len(re.findall(r"^4 (?:Ki)?B .*(SAME|UNCLEAR)$", comparison, re.MULTILINE)) == 4, comparison
 
 
 def test_the_output_ends_with_a_command_that_uses_the_network_and_an_older_one_is_kept(cli, tmp_path):
     older = tmp_path / "my rows.network.csv"
     older.write_text("older")
-    rows = ("--workers", "2", "--sizes", "4", "--seconds", "0.001", "--out", "my rows")
+    rows = ("--operations", "all_reduce", "--sizes", "4", "--seconds", "0.001", "--out", "my rows")
     cli("bench", "comm", "--ranks", "2", *rows)
     with h5py.File(tmp_path / "my rows.h5", "r+") as file:  # as on an idle machine
         file["rows/verdict"][0] = "PASSED"
+        file["rows/reason"][0] = ""
         file["rows/oversubscribed"][0] = 0
     output = cli("report", "my rows.h5").stdout
     assert older.read_text() == "older"
@@ -111,6 +115,7 @@ def test_a_dry_run_needs_no_build_and_writes_nothing(cli, tmp_path, name, where)
         ("--nodes 4 --sizes 1MB", "--nodes=4 --ntasks-per-node=32", "--ntasks=128 .*comm_bench --sizes 1MB --out"),
         ("--nodes 4 --ranks 4", "--nodes=4 --ntasks-per-node=1", "--ntasks=4 .*comm_bench --out"),
         ("--ranks 40,2", "--nodes=2 --ntasks-per-node=20", "--ntasks=40 .* --ranks=40,2"),
+        ("--nodes 1,2,8", "--nodes=8 --ntasks-per-node=32", "--ntasks=256 .* --ranks=32,64,256"),
         ("--nodes 2 --workers 8,64", "--nodes=2 --ntasks-per-node=4", "--ntasks=8 .* --workers 8,64 --out"),
     ],
 )
@@ -125,9 +130,9 @@ def test_a_job_reserves_and_starts_the_ranks(cli, tmp_path, options, allocation,
     "options, line",
     [
         ("", "comm_bench --memory=device --out"),
-        ("--sizes 1MB", "--memory=device --transports=mpi,nccl --out"),
+        ("--nodes 1,2", "comm_bench --memory=device --ranks=4,8 --out"),
         ("--transports staged", "staged --memory=device --out"),
-        ("--quick", "r8/device/mpi/gossip/1MB .*r8/device/nccl/gossip/1MB"),
+        ("--quick", "--quick .*--memory=device"),
         ("--transports shared", "shared --memory=host --out"),
         ("--memory host", "comm_bench --memory host --out"),
     ],

@@ -270,7 +270,7 @@ def task(data):
 
 
 def test_read_opens_a_communication_result(tmp_path):
-    options = "--ranks 1 --topologies ring --operations gossip --sizes 4B,4KB --iterations 5 --out comm"
+    options = "--ranks 1 --operations gossip --transports auto --sizes 4B,4KB --iterations 5 --out comm"
     code, output = capture([sys.executable, "-m", "skewbench", "bench", "comm", *options.split()], cwd=tmp_path)
     assert code == 0, output
     frame = skewbench.read(tmp_path)

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import h5py
 
+from skewbench.bench import comm_results
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch
 from tests.fixture import BUILD, ROOT, capture, wait_for
@@ -206,10 +207,13 @@ class Benchmark(HostsTest):
         edges = self.folder / "triangles.txt"
         edges.write_text("0 1\n0 2\n1 2\n2 3\n3 4\n3 5\n4 5\n")  # only 2 - 3 joins the hosts
         launcher = self.make_hosts(2, rate="200mbit").launcher(BUILD / "bin/comm_bench", ranks_per_host=3)
-        options = ["--topologies", f"file:{edges}", "--workers", "6", "--sizes", "256K", "--seconds", "0.1"]
+        options = [f"--topologies=file:{edges}", "--transports=auto", "--sizes=256K", "--seconds=0.1"]
+        options.append(f"--out={self.folder}/rows")
         code, output = capture(launcher.start([str(BUILD / "bin/comm_bench"), *options], 6), env=launch.environment())
         self.assertEqual(code, 0, output)
-        self.assertRegex(output, "(PASSED|NOISY ) gossip")
+        (row,) = comm_results.read(self.folder / "rows.h5").rows
+        self.assertEqual((row["hosts"], row["busiest_host_bytes"]), (2, 256 << 10))
+        self.assertGreater(row["limit_share"], 0)
 
 
 class EmulatedNetwork(HostsTest):

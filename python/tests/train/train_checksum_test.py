@@ -238,7 +238,7 @@ def everything_in(path):
     [
         "train --dataset synthetic:3x3x1,3,64,8 --model logistic --workers 2 --epochs 2steps --save-model average",
         "partition --dataset synthetic:3x3x1,3,60,12 --workers 4",
-        "comm_bench --workers 2 --sizes 4,8 --iterations 1",
+        "comm_bench --operations all_reduce --sizes 4,8 --iterations 1",
         "python",
     ],
     ids=lambda command: command.split()[0],

@@ -1,0 +1,204 @@
+#include "bench/comm/plan.h"
+
+#include <algorithm>
+
+#include "bench/comm/links.h"
+#include "bench/comm/operation.h"
+#include "kernels/base/error.h"
+#include "kernels/base/integers.h"
+
+namespace skewbench::bench_comm {
+namespace {
+
+using Names = std::vector<std::string>;
+using Sizes = std::vector<int64_t>;
+
+const Sizes kDefaultSizes = {4, 256, 4 << 10, 64 << 10, 1 << 20, 16 << 20};
+const Sizes kCodecSizes = {4 << 10, 64 << 10, 1 << 20};
+const Sizes kQuickSizes = {4 << 10, 1 << 20};
+constexpr int64_t kMaxDefaultBytesPerRank = 64 << 20;  // in one vector of each of its workers
+constexpr int kMaxDefaultCodecRanks = 32;              // each rank computes the reference for all workers
+
+/// An operation on a topology, with the defaults of its other axes.
+struct Block {
+  std::string operation, topology;
+  Names transports;
+  Sizes sizes;
+  bool compares_codecs = false;  ///< a codec of the default run, or its float32 counterpart
+};
+
+template <class T>
+std::vector<T> given_or(const std::vector<T>& given, const std::vector<T>& otherwise) {
+  return given.empty() ? otherwise : given;
+}
+
+/// Otherwise a misspelt name in a list would be dropped like an impossible combination.
+void require_known_names(const Selection& selection) {
+  for (const std::string& operation : selection.operations) {
+    find_operation(operation);
+    if (const Case config{.operation = operation}; config.has_codec()) config.codec();
+  }
+  const auto require_listed = [](const char* kind, const std::string& name, const std::vector<Named>& list) {
+    Names known;
+    for (const Named& each : list) known.push_back(each.name.substr(0, each.name.find_first_of("[:")));
+    if (std::ranges::count(known, name) == 0) fail_unknown(kind, name, known);
+  };
+  for (const std::string& name : selection.topologies)
+    require_listed("topology", name.substr(0, name.find_first_of(":@")), topology::list_topologies());
+  for (const std::string& memory : selection.memory) require_listed("memory", memory, {{"host", ""}, {"device", ""}});
+  for (const std::string& transport : selection.transports)
+    if (transport != kBaseline) exchange::uses_arena(transport);
+}
+
+std::vector<Block> default_blocks(bool is_quick) {
+  std::vector<Block> blocks, with_codec;
+  for (const OperationEntry& entry : operation_table()) {
+    if (!entry.is_in_default_run) continue;
+    const std::string& first = entry.topologies.front();
+    if (is_quick) {
+      blocks.push_back({entry.name, first, entry.transports, kQuickSizes});
+      continue;
+    }
+    for (const std::string& topology : entry.topologies)
+      blocks.push_back({entry.name, topology, entry.transports, kDefaultSizes});
+    Names operations = {entry.name};
+    for (const codec::Description& each : codec::list_codecs())
+      if (each.name != "none" && entry.with_codec(codec::Choice(each.name)))
+        operations.push_back(entry.name + ":" + each.name);
+    if (operations.size() == 1) continue;
+    for (const std::string& operation : operations)
+      with_codec.push_back({operation, first, {entry.transports.front()}, kCodecSizes, /*compares_codecs=*/true});
+  }
+  blocks.insert(blocks.end(), with_codec.begin(), with_codec.end());
+  return blocks;
+}
+
+std::vector<Block> selected_blocks(const Selection& selection) {
+  if (selection.operations.empty() && selection.topologies.empty()) return default_blocks(selection.is_quick);
+  std::vector<Block> blocks;
+  for (const std::string& operation : given_or(selection.operations, {Case().operation})) {
+    const OperationEntry& entry = find_operation(operation);
+    const Sizes& sizes = operation == entry.name ? kDefaultSizes : kCodecSizes;
+    const bool takes_default = selection.topologies.empty() || entry.graphs == Graphs::complete;
+    for (const std::string& topology : takes_default ? Names{entry.topologies.front()} : selection.topologies)
+      blocks.push_back({operation, topology, entry.transports, sizes});
+  }
+  return blocks;
+}
+
+/// A device times MPI beside NCCL. CUDA-aware MPI may crash on device memory in neighbour collectives,
+/// so there `auto`, which stages them through the host, replaces `neighbours`.
+Names default_transports(const Block& block, const std::string& memory) {
+  if (memory == "host") return block.transports;
+  if (std::ranges::count(block.transports, "neighbours") > 0) return {"mpi", "nccl", "auto"};
+  return {"mpi", "nccl"};
+}
+
+/// Returns one worker per rank, unless the operation or the graph needs another number. A torus needs at least 3 x 3.
+int default_workers(Case config) {
+  if (const std::optional<int> fixed = topology::fixed_size(config.graph_name())) return *fixed;
+  constexpr int kMaxExtraWorkers = 16;
+  const int fewest = std::max(config.ranks, find_operation(config.operation).min_workers);
+  for (config.workers = fewest; config.workers <= fewest + kMaxExtraWorkers; ++config.workers) {
+    try {
+      config.make_topology();
+      return config.workers;
+    } catch (const Error&) {
+    }
+  }
+  return fewest;
+}
+
+/// Returns the case's topology, or a spanning tree of it if the operation needs one.
+std::string suitable_topology(const Case& config) {
+  if (find_operation(config.operation).graphs != Graphs::trees) return config.topology;
+  try {
+    if (!std::ranges::all_of(config.make_topology().graphs, &topology::Graph::is_tree))
+      return "spanning_tree:" + config.graph_name();
+  } catch (const Error&) {  // validate_case() reports it
+  }
+  return config.topology;
+}
+
+/// Returns the fewest leading hosts that have this many ranks, or else all.
+int hosts_needed(int ranks, const Names& hosts) {
+  int count = 0;
+  for (const std::vector<int>& host_ranks : ranks_by_host(hosts)) {
+    if (ranks > 0) ++count;
+    ranks -= static_cast<int>(host_ranks.size());
+  }
+  return count;
+}
+
+/// Returns a block's case on `ranks` ranks, still without memory, transport and size. 0 workers are the default.
+/// If that default is too small for all these ranks, fewer of them stay spread over the same hosts.
+Case place_block(const Block& block, int workers, int ranks, const Names& hosts) {
+  Case config{.topology = block.topology, .workers = workers, .ranks = ranks, .operation = block.operation};
+  if (workers == 0) {
+    if (block.compares_codecs) config.ranks = std::min(config.ranks, kMaxDefaultCodecRanks);
+    config.workers = default_workers(config);
+    config.ranks = std::min(config.ranks, config.workers);
+  }
+  config.hosts = std::min(hosts_needed(ranks, hosts), config.ranks);
+  config.topology = suitable_topology(config);
+  return config;
+}
+
+/// Adds the case for each size, unless it is there already.
+void add_series(std::vector<Case>& cases, Case config, const Block& block, const Sizes& given) {
+  for (const int64_t bytes : given_or(given, block.sizes)) {
+    const bool is_large = ceil_div(config.workers, config.ranks) * bytes > kMaxDefaultBytesPerRank;
+    if (given.empty() && is_large && bytes != block.sizes.front()) continue;
+    config.bytes = bytes;
+    if (std::ranges::find(cases, config) == cases.end()) cases.push_back(config);
+  }
+}
+
+void add_block(std::vector<Case>& cases, const Block& block, const std::string& memory, const Selection& selection,
+               const Names& hosts) {
+  for (const int workers : given_or(selection.workers, {0})) {
+    for (const int ranks : given_or(selection.ranks, {static_cast<int>(hosts.size())})) {
+      Case config = place_block(block, workers, ranks, hosts);
+      config.memory = memory;
+      for (const std::string& transport : given_or(selection.transports, default_transports(block, memory))) {
+        config.transport = transport;
+        add_series(cases, config, block, selection.sizes);
+      }
+      if (!block.compares_codecs || !config.on_device()) continue;
+      // A device has no phase times, so its codec times come from the same round on one rank.
+      config.ranks = config.hosts = 1;
+      config.transport = "mpi";
+      add_series(cases, config, block, selection.sizes);
+    }
+  }
+}
+
+}  // namespace
+
+bool Selection::uses_device() const {
+  if (!cases.empty()) return std::ranges::any_of(cases, &Case::on_device);
+  return std::ranges::count(memory, "device") > 0;
+}
+
+std::vector<Case> plan_cases(const Selection& selection, const std::vector<std::string>& hosts) {
+  std::vector<Case> cases = selection.cases;
+  for (Case& config : cases) config.hosts = hosts_needed(config.ranks, hosts);
+  if (!cases.empty()) return cases;
+  require_known_names(selection);
+  for (const std::string& memory : selection.memory)
+    for (const Block& block : selected_blocks(selection)) add_block(cases, block, memory, selection, hosts);
+  return cases;
+}
+
+std::vector<int> choose_ranks(const Case& config, const std::vector<std::string>& hosts) {
+  std::vector<std::vector<int>> by_host = ranks_by_host(hosts);
+  by_host.resize(static_cast<std::size_t>(config.hosts));
+  std::vector<int> ranks;
+  for (std::size_t turn = 0; turn < hosts.size(); ++turn)
+    for (const std::vector<int>& host_ranks : by_host)
+      if (turn < host_ranks.size() && std::ssize(ranks) < config.ranks) ranks.push_back(host_ranks[turn]);
+  std::ranges::sort(ranks);
+  return ranks;
+}
+
+}  // namespace skewbench::bench_comm
