@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import glob
+import itertools
 import os
 import re
 import sys
@@ -56,8 +57,8 @@ def train(
         task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
             None trains the built-in model that the option `model` names.
         cases: dicts of options that belong together, such as an algorithm and its topology. Each overrides `options`.
-        out: a folder, or NAME.h5 for a single case. The default is a folder that lasts as long as this interpreter.
-            Nothing is overwritten: an earlier result of the same name first moves to the subfolder older-N.
+        out: a folder, or NAME.h5 for a single case. An earlier result of the same name first moves to the
+            subfolder older-N. By default, each result stays in a temporary file until this interpreter ends.
         callback: receives each evaluation as it happens, as a dict with the columns of read(). An exception in it
             ends the run, and is passed on.
         progress: whether to print the runs' logs.
@@ -91,7 +92,8 @@ def train(
             request.environment = _python_variables()
             if file:
                 request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
-            outcomes.append(_train_case(request, Path(scratch), callback, progress))
+            case_folder = _unused_subfolder(folder, request) if out is None else folder
+            outcomes.append(_train_case(request, case_folder, Path(scratch), callback, progress))
     for outcome in outcomes:
         environment = outcome.required_run.environment
         if "warning" in environment:
@@ -101,10 +103,19 @@ def train(
     return _frame(outcomes)
 
 
-def _train_case(request: Request, scratch: Path, callback: Callable | None, progress: bool) -> Outcome:
-    """Trains a case in the parent of `scratch`, and returns its outcome."""
-    folder = scratch.parent
-    file = folder / f"{case_state.Folder(folder).find(request)}.h5"
+def _result_file(folder: Path, request: Request) -> Path:
+    return folder / f"{case_state.Folder(folder).find(request)}.h5"
+
+
+def _unused_subfolder(parent: Path, request: Request) -> Path:
+    """Returns the first numbered folder without a result of the case. Earlier calls have returned the others' paths."""
+    folders = (parent / str(number) for number in itertools.count(1))
+    return next(folder for folder in folders if not _result_file(folder, request).exists())
+
+
+def _train_case(request: Request, folder: Path, scratch: Path, callback: Callable | None, progress: bool) -> Outcome:
+    """Trains a case in `folder`, and returns its outcome."""
+    file = _result_file(folder, request)
     monitor = _Monitor(file, scratch / f"{request.stem}.log", callback, progress)
     archived = None
     if os.path.lexists(file):

@@ -181,11 +181,13 @@ def test_a_grid_is_checked_before_it_is_trained(folder):
     assert seen[0].keys() == set(rows.columns)
 
 
-def test_every_call_trains_and_overwrites_nothing():
-    first, second = (skewbench.train(epochs=7, **QUADRATICS) for _ in range(2))
+@pytest.mark.parametrize("has_out", [False, True])
+def test_every_call_trains_and_overwrites_nothing(folder, has_out):
+    first, second = (skewbench.train(epochs=7, out=folder if has_out else None, **QUADRATICS) for _ in range(2))
     assert second.loss.equals(first.loss) and not second.seconds_total.equals(first.seconds_total)
     file = Path(first.file[0])
-    assert skewbench.read(file.parent / "older-1" / file.name).seconds_total.equals(first.seconds_total)
+    kept = folder / "older-1" / file.name if has_out else file
+    assert skewbench.read(kept).seconds_total.equals(first.seconds_total)
 
 
 def test_training_from_a_thread_in_another_folder(folder, monkeypatch):
