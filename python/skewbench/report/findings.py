@@ -98,6 +98,10 @@ class Finding:
         if len(seeds) < 2:
             return Effect(INCONCLUSIVE, len(seeds), reason="too few seeds have run")
         runs = [case.required_run for seed in seeds for case in self.cases_by_seed[seed]]
+        files = {version for run in runs for version in user_code.file_versions(run.case)}
+        names = {user_code.without_versions(file) for file in files}
+        if len(names) < len(files):  # without the driver, every version of a file matches its cases
+            return Effect(INCONCLUSIVE, len(seeds), reason="the runs differ in the version of your file")
         if user_code.ambiguous_versions(runs):
             return Effect(INCONCLUSIVE, len(seeds), reason="the runs differ in your modules or data")
         if self.metric == CLOCK and any(run.has_old_clock for run in runs):

@@ -154,7 +154,7 @@ def collect(
         problems += _failure_notes(now)
     notes = list(problems)
     found = _best_run_per_case(runs, notes)
-    own_runs = match_runs(expected, found.values())
+    own_runs = match_runs(expected, sorted(found.values(), key=lambda run: run.started, reverse=True))
     outcomes = [_case_outcome(case, run, now) for case, run in zip(expected, own_runs)]
     for run in filter(None, own_runs):
         found.pop(run.name, None)

@@ -38,7 +38,7 @@ def judge(monkeypatch):
                 run = (
                     None
                     if value is None
-                    else Mock(value=value, state="complete", evaluations=1, config={}, user_sources=[])
+                    else Mock(value=value, state="complete", evaluations=1, case="", config={}, user_sources=[])
                 )
                 cases.append(Outcome({"algorithm": algorithm, "seed": str(seed)}, "", "PASSED", run))
         keys = {key: value for key, value in (KEYS | changes).items() if value is not None}
@@ -116,6 +116,14 @@ def test_runs_on_different_data_are_not_paired(judge):
         case.run.user_sources = [Source("new" if case is cases[0] else "old", "task", TASK, TASK)]
     effect = findings.Finding(KEYS, cases, "f").effect
     assert (effect.verdict, effect.reason) == ("inconclusive", "the runs differ in your modules or data")
+
+
+def test_runs_of_two_versions_of_a_file_are_not_paired(judge):
+    cases = judge([80] * 5, [10] * 5).cases
+    for case in cases:
+        case.run.case = "own/mine.py@0123abcd" if case is cases[0] else "own/mine.py@4567abcd"
+    effect = findings.Finding(KEYS, cases, "f").effect
+    assert (effect.verdict, effect.reason) == ("inconclusive", "the runs differ in the version of your file")
 
 
 def test_a_target_that_is_never_reached(judge):
