@@ -16,7 +16,8 @@ from skewbench.report import metrics
 from skewbench.report.intervals import Interval, mean_interval
 from skewbench.results import user_code
 from skewbench.results.outcome import UNSTATED, Outcome
-from skewbench.results.results_file import CLOCK, OLD_CLOCK
+from skewbench.results.results_file import CLOCK, OLD_CLOCK, SUBOPTIMALITY
+from skewbench.results.stored import StoredRun
 from skewbench.toml_file import as_list, combinations
 
 SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED = "supported", "inconclusive", "not supported"
@@ -106,6 +107,9 @@ class Finding:
             return Effect(INCONCLUSIVE, len(seeds), reason="the runs differ in your modules or data")
         if self.metric == CLOCK and any(run.has_old_clock for run in runs):
             return Effect(INCONCLUSIVE, len(seeds), reason=f"some runs were {OLD_CLOCK}")
+        is_thinned = any(isinstance(run, StoredRun) and not math.isnan(run.lowest_loss) for run in runs)
+        if is_thinned and self.target not in (None, SUBOPTIMALITY):
+            return Effect(INCONCLUSIVE, len(seeds), reason=f"stored runs have only the target {SUBOPTIMALITY:g}")
         name = self.metric if self.target is None else f"{self.metric}@{self.target:g}"
         effects = []
         for variant, terms in self.variants:

@@ -10,6 +10,7 @@ from skewbench.report import layout, metrics
 from skewbench.report.findings import INCONCLUSIVE, NOT_SUPPORTED, SUPPORTED, Claim, Finding, is_usable
 from skewbench.report.layout import unique
 from skewbench.report.result_table import sampling_notes
+from skewbench.results.outcome import OWN_MODELS
 from skewbench.results.stored import StoredRun
 
 if TYPE_CHECKING:
@@ -83,7 +84,8 @@ def _interval_texts(finding: Finding) -> list[str]:
 def _measure_text(finding: Finding) -> str:
     if finding.target is None:
         return metrics.label(finding.metric)
-    unit = " %" if finding.target >= 1 else ""  # or else a distance from the lowest loss
+    is_distance = finding.cases[0].options.get("dataset", "").startswith(OWN_MODELS)  # from the lowest loss
+    unit = "" if is_distance else " %"
     return f"{metrics.label(finding.metric)} until {finding.target:g}{unit}"
 
 

@@ -139,6 +139,16 @@ def test_a_target_that_is_never_reached(judge):
     )  # the baseline's cost is only a bound
 
 
+@pytest.mark.parametrize("target, text", [(0.5e-6, "steps until 5e-07: "), (2, "steps until 2: stored runs have only")])
+def test_stored_quadratics_have_one_target(target, text):
+    run = stored.runs("relaysum-figure2")[0]
+    cases = [Outcome(run.config | {"seed": seed}, run.case, "PASSED", run) for seed in "123"]
+    keys = {"statement": "fast", "metric": "steps", "target": target, "of": {}, "below": 1e6}
+    finding = findings.Finding(keys, cases, "f")
+    assert findings_report.effect_text(finding).startswith(text)
+    assert finding.effect.verdict == ("inconclusive" if target == 2 else "supported")
+
+
 @pytest.mark.parametrize(
     "seeds, changes, message",
     [
