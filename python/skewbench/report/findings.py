@@ -176,6 +176,11 @@ def check_keys(keys: dict, where: str) -> None:
         raise Error(f"{where} has both 'minus' and 'over'")
     if ("above" in keys) == ("below" in keys):
         raise Error(f"{where} needs either 'above' or 'below'")
+    if "@" in keys["metric"]:
+        raise Error(f"{where}: state the target of '{keys['metric']}' with the key 'target'")
+    margin = keys["above"] if "above" in keys else keys["below"]
+    if not math.isfinite(margin) or ("over" in keys and margin <= 0):
+        raise Error(f"{where}: the margin must be finite, and positive for a ratio, not {margin}")
 
 
 def _term(cases: list[Outcome], selection: dict, where: str) -> dict[str, list[Outcome]]:

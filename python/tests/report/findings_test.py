@@ -156,6 +156,8 @@ def test_stored_quadratics_have_one_target(target, text):
         (5, {"below": 1}, "either 'above' or 'below'"),
         (5, {"over": B}, "both 'minus' and 'over'"),
         (5, {"of": None}, "needs"),
+        (5, {"metric": "steps@80"}, "with the key 'target'"),
+        (5, RATIO | {"above": 0}, "positive for a ratio, not 0"),
         (5, {"above": "2"}, "'above' has the wrong type"),
         (5, {"minus": {"algorithm": []}}, "empty list"),
         (5, {"of": {"algorithm": "d"}}, "0 cases"),
