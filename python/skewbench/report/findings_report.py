@@ -115,7 +115,8 @@ def scope_text(finding: Finding) -> str:
     """Names the runs behind a verdict, as in "fashion_mnist, mlp, 16 workers, 1200 steps, only 4 of 10 seeds"."""
 
     def values(option: str) -> str:
-        return unique((case.options.get(option, "").partition(":")[0] for case in finding.cases), " and ")
+        texts = [case.options[option].partition(":")[0] for case in finding.cases if option in case.options]
+        return unique(texts, " and ")
 
     length = values("epochs").replace("steps", " steps")
     if length and "steps" not in length:

@@ -236,6 +236,7 @@ def test_stored_and_own_runs_of_the_stated_cases_count_without_a_driver(tmp_path
     write(no_runs / "claim", 5, 0.2, lr="0.4")  # another case
     write(no_runs / "claim", 5, 0.2, skew="label:100")  # and so is this, though the file states no skew
     assert re.search(r"(?s)good \| inconclusive .* only 4 of 5 seeds.* `skewbench sweep run .*claim.toml`", page())
+    assert "fashion_mnist, lenet, 2 workers, 3 epochs, only 4" in page()  # the missing case states fewer options
     write(no_runs / "claim", 5, 0.9)
     assert "| 90.00 points | 90.00 to 90.00 | good | supported |" in page()
     assert "- accuracy in %: fashion_mnist, lenet, 2 workers, 3 epochs, 5 seeds" in page()
