@@ -203,6 +203,7 @@ def test_symmetric_and_triangular_matrices(text, option):
         ("0 2 *\n2 0 4\n* 4 0\n", PINGS, "no positive latency for 0 to 2"),
         ("0 2 0\n2 0 4\n0 4 0\n", f"{PINGS} --no-header", "no positive latency for 0 to 2"),
         ("from,to,rtt,speed\nx,y,1,9\nx,y,3,9\nx,z,6,9\ny,z,4,9\n", PINGS, "--column must name"),
+        (",from,to,rtt\n0,x,y,2\n1,x,z,6\n2,y,z,4\n", PINGS, "--column must name"),
         (
             "graph [ node [ id 0 ] node [ id 1 ] node [ id 2 ] "
             "edge [ source 0 target 1 length 200 ] edge [ source 1 target 2 length 400 ] ]",

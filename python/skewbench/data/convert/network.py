@@ -102,6 +102,8 @@ def _read_entries(
         if any(rows[0] in ([count], [count, count]) for count in counts):
             notes.append(f"Skipped the count line '{' '.join(rows.pop(0))}'.")
         return _matrix_entries(rows, has_header)
+    if not rows[0][0]:  # the index column of pandas
+        rows = [row[1:] for row in rows]
     header, *body = reading.with_endpoints_first(rows)
     if is_number(header[-1]) or len(header) < 3 or any(not 2 <= len(row) <= len(header) for row in body):
         raise Error("it is not a table of links below a header such as from,to,latency")
