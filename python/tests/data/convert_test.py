@@ -257,6 +257,7 @@ def test_a_client_for_each_sample():
         ([[6, 1, 3], [2, 40, 5]], "no client has sample 0"),
         ({"0": SHARDS[0], "1": SHARDS[1], "server": [7]}, "not all of 0, 1, server"),
         ({"train0": SHARDS[0], "train1": SHARDS[1], "val0": [7], "val1": [8]}, "not all of train0"),
+        ({"ann": SHARDS[0], "bob": SHARDS[1]}, "not all of ann, bob"),
         ({"train": SHARDS, "test": [[1], [2]], "alpha": 0.1}, "not all of train, test"),
         ([{"train": shard, "test": [3]} for shard in SHARDS], "under train, test"),
     ],
@@ -273,7 +274,6 @@ def test_an_ambiguous_partition_names_the_command_that_resolves_it(content, mess
         (PAIRS, "--columns 0 1"),
         (list(zip(*PAIRS)), "--columns 0 1"),
         ([{"index": sample, "client": client} for sample, client in PAIRS], "--columns index client"),
-        ({"ann": SHARDS[0], "bob": SHARDS[1]}, "--clients .*"),
     ],
 )
 def test_other_layouts_of_a_partition_need_their_option(content, options):

@@ -98,6 +98,11 @@ def _is_flat_list(value: Any) -> bool:
     return isinstance(value, list) and not any(isinstance(item, (list, dict)) for item in value)
 
 
+def _may_hold_clients(value: Any) -> bool:
+    """A list without repeats is the samples of one client. With them, it may be the client of each sample."""
+    return not _is_flat_list(value) or bool(reading.repeated(value))
+
+
 def _is_padding(value: Any) -> bool:
     return value in (PADDING, None) or (isinstance(value, float) and math.isnan(value))
 
@@ -114,7 +119,7 @@ def _clients(content: Any, labels: np.ndarray | None, options: Options, notes: l
     if options.clients is not None:
         entries = _matching(entries, options.clients, notes)
     values = list(entries.values())
-    if len(values) == 1 and (not _is_flat_list(values[0]) or reading.repeated(values[0])):
+    if len(values) == 1 and _may_hold_clients(values[0]):
         return _clients(values[0], labels, options, notes)  # a wrapper, as in an .npz file of one array
     if options.columns:
         return _clients_from_columns(_columns(entries), *options.columns)
@@ -155,7 +160,8 @@ def _check_names(entries: dict) -> None:
     if len(patterns) <= 1:
         return
     numbered = [pattern for pattern in patterns if r"\d" in pattern]
-    choices = _first_choices("--clients", numbered) if numbered else _first_choices("--key", list(entries))
+    nested = [name for name, value in entries.items() if _may_hold_clients(value)]
+    choices = _first_choices("--clients", numbered) if numbered else _first_choices("--key", nested)
     raise Ambiguous(f"not all of {first_few(entries)} may be clients", *choices, ["--clients", ".*"])
 
 
