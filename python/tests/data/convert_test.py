@@ -199,6 +199,7 @@ def test_symmetric_and_triangular_matrices(text, option):
     [
         ("a 0 2 6\nb 2 0 4\nc 6 4 0\n", "", "needs --unit"),
         (",0,1,2\n0,0,2,6\n1,2,0,4\n2,6,4,0\n", PINGS, "names or values"),
+        ("0,1,2\n0,2,6\n2,0,4\n6,4,0\n", PINGS, "may number its columns"),
         ("0.0 11.0 25.0 70.0\n11 0 2 6\n25 2 0 4\n70 6 4 0\n", PINGS, "names or values"),
         ("0 2 *\n2 0 4\n* 4 0\n", PINGS, "no positive latency for 0 to 2"),
         ("0 2 0\n2 0 4\n0 4 0\n", f"{PINGS} --no-header", "no positive latency for 0 to 2"),

@@ -196,6 +196,8 @@ def _starts_with_names(rows: list[list[str]]) -> bool:
     (_, *names), *body = rows
     if _are_names(names):
         return True
+    if rows[0] == [str(column) for column in range(len(body))]:  # as pandas writes a matrix without its index
+        raise Ambiguous("its first row may number its columns", ["--header"])
     if len(names) > 1 and not repeated(names) and all(map(str.isdecimal, names)):
         if sorted(names) == sorted(row[0] for row in body):
             message = f"its first row and column ({first_few(names)}) may be names or values"
