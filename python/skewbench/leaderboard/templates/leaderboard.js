@@ -1,4 +1,4 @@
-// Draws the interactive leaderboard with Chart.js. leaderboard_page.py describes the grid that this interpolates.
+// Draws the interactive leaderboard with Chart.js. leaderboard/page.py describes the grid that this interpolates.
 "use strict";
 
 const element = (id) => document.getElementById(id);
