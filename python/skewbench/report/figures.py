@@ -73,7 +73,7 @@ def _remove_earlier_figures(folder: Path) -> None:
             file.unlink(missing_ok=True)
 
 
-def _drawings(grid: Grid, claim: Claim | None) -> Iterator[tuple[str, Drawing | None]]:
+def _drawings(grid: Grid, claim: Claim | None = None) -> Iterator[tuple[str, Drawing | None]]:
     if claim:
         caption = "Runs are paired by seed. A hollow mark means that seeds are missing."
         yield "findings", Drawing(findings_report.draw(claim), "Findings", caption)

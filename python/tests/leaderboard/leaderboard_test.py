@@ -115,7 +115,7 @@ def test_the_times_mark_the_winner_and_say_how_close_a_miss_came():
 def test_the_best_scores_and_times_are_marked_for_latex():
     first = make_result(make_entry("quick", *[[(0.5, 9)]] * 3))
     (scores,) = scoring.score_tables([first, make_result()], "")
-    assert scoring.rows[1] == ["quick", "0.97", "0.97-0.97", "2", "3.77", "-"]
+    assert scores.rows[1] == ["quick", "0.97", "0.97-0.97", "2", "3.77", "-"]
     assert scores.best == {(0, 1), (1, 4), (0, 5)}
     times = scores.times(first)
     assert {times.rows[row][column] for row, column in times.best} == {"→ 0.5", "→ 8"}
@@ -177,7 +177,7 @@ def test_a_new_entry_of_the_leaderboard_must_list_its_trials(tmp_path, monkeypat
     path = tmp_path / "entries.toml"
     monkeypatch.setattr(rules_file, "ENTRIES", path)
     path.write_text('[new]\ngpt = ["--algorithm d2"]\n')
-    with pytest.raises(Error, match="new must list its tuning training.gpt"):
+    with pytest.raises(Error, match="new must list its tuning runs as trials.gpt"):
         rules_file.leaderboard_entries(RULES)
     path.write_text(path.read_text() + "trials.gpt = []\n")
     assert rules_file.leaderboard_entries(RULES)[0].trials == {"gpt": []}
