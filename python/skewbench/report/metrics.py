@@ -22,6 +22,7 @@ LABELS = {
     "worst_class": "averaged model's accuracy in % on its worst class",
     "top5": "top-5 accuracy in %",
     "after_gossip": "accuracy in % after the closing rounds of averaging",
+    "loss": "averaged model's loss",
     "payload": "bytes per worker",
     "payload_up": "upload bytes per worker",
     "virtual_seconds": "simulated seconds",
@@ -43,6 +44,8 @@ def curve(run: Run, metric: str) -> np.ndarray:
         return run.accuracy_percent(metric)
     if metric == "after_gossip":
         return 100 * curve(run, "accuracy_after_gossip")
+    if metric == "loss":
+        return run.rows["loss_of_average"]
     if metric == "payload":
         return run.payload_per_worker()
     if metric == "payload_up":

@@ -50,7 +50,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     except Error as error:
         expected, problem = unnamed_cases(file), error
     sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, is_tuned)
-    if problem and driver.is_built() and not stored.notes(sweep.cases):
+    if problem and driver.is_built() and not any(outcome.run for outcome in sweep.cases[: len(expected)]):
         raise problem
     sweep.claim = _claim(file, expected, sweep.cases)
     if problem:
@@ -62,6 +62,11 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
     return sweep
+
+
+def check_findings(file: sweep_file.SweepFile, cases: list[Case]) -> None:
+    """Raises Error if a finding does not fit the file's cases, so that nobody learns it only after training."""
+    _claim(file, cases, [Outcome(case.config, case.text, "MISSING") for case in cases])
 
 
 def _claim(file: sweep_file.SweepFile, cases: list[Case], outcomes: list[Outcome]) -> Claim | None:
@@ -167,10 +172,11 @@ def collect(
     if is_tuned:
         found = _without_untuned_runs(found, expected, notes)
     others = list(found.values())
-    if others and only_expected:
+    are_named = any(case.text for case in expected)  # or else one of the others may belong to the sweep
+    if others and are_named and only_expected:
         notes.append(f"results in this folder that are not in the sweep file, and not shown: {len(others)}")
         return SweepResults(name, folder, outcomes, notes, problems=problems)
-    if others and expected:
+    if others and are_named:
         notes.append("not in the sweep file: " + ", ".join(found))
     hashes = _build_hashes(others) if check_build else {}
     for run in others:

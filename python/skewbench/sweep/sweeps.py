@@ -57,6 +57,8 @@ def load(file: SweepFile, only: str, build_tasks: bool = False) -> Sweep:
         sweep = Part(file, only).sweep(untuned="error")
     if not sweep.cases:
         raise Error(f"no case of {file.path} matches '{only}'")
+    if not only and not file.overrides:
+        sweep_cases.check_findings(file, sweep.cases)
     return sweep
 
 

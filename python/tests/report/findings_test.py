@@ -183,6 +183,7 @@ def test_metrics_at_the_end_and_at_a_target(tmp_path):
     assert values == [20000, 10000, math.inf, 10]
     quadratics = example_run(tmp_path, lowest_loss=1, loss_of_average=[2, 1.01, 1.0005])
     assert metrics.metric_value(quadratics, "steps@1e-3") == 20
+    assert metrics.metric_value(quadratics, "loss") == 1.0005
 
 
 def test_metrics_at_an_epoch(tmp_path):
@@ -277,6 +278,15 @@ def test_the_report_of_a_claim_needs_no_driver_and_shows_calculations_and_a_figu
     folder = tmp_path / "results/runs/streams"
     assert "ScaDLES is over 3x faster" in (folder / "figures/findings.svg").read_text()
     assert "claimed above 3" in (folder / "report.html").read_text()
+
+
+def test_a_finding_that_selects_no_case_is_rejected_before_training(cli, tmp_path):
+    (tmp_path / "mine.toml").write_text("""
+        name = "mine"
+        grid = [{ dataset = "quadratics", workers = 4, seed = [1, 2, 3] }]
+        finding = [{ statement = "low", metric = "loss", of = { workers = 5 }, below = 1 }]""")
+    assert "matches 0 cases" in cli("sweep", "run", "mine.toml", code=1).stderr
+    assert not list(tmp_path.rglob("*.h5"))
 
 
 def test_a_users_sweep_is_tuned_trained_and_judged(cli, tmp_path):
