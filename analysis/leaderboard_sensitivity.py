@@ -48,7 +48,7 @@ def cross_validated(result: WorkloadResult) -> WorkloadResult:
 
 @click.command()
 def main() -> None:
-    """Print the scores."""
+    """Print the scores as Markdown."""
     rules = rules_file.read_rules()
     entries = rules_file.leaderboard_entries(rules)
     results = replayed(entries, rules)

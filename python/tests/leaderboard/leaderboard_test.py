@@ -117,7 +117,7 @@ def test_the_best_scores_and_times_are_marked_for_latex():
     (scores,) = scoring.score_tables([first, make_result()], "")
     assert scores.rows[1] == ["quick", "0.97", "0.97-0.97", "2", "3.77", "-"]
     assert scores.best == {(0, 1), (1, 4), (0, 5)}
-    times = scores.times(first)
+    times = scoring.times(first)
     assert {times.rows[row][column] for row, column in times.best} == {"→ 0.5", "→ 8"}
 
 
