@@ -43,8 +43,14 @@ void require_known_names(const Selection& selection) {
     for (const Named& each : list) known.push_back(each.name.substr(0, each.name.find_first_of("[:")));
     if (std::ranges::count(known, name) == 0) fail_unknown(kind, name, known);
   };
-  for (const std::string& name : selection.topologies)
-    require_listed("topology", name.substr(0, name.find_first_of(":@")), topology::list_topologies());
+  for (const std::string& name : selection.topologies) {
+    const std::size_t at = name.rfind('@');
+    NameWithArgument graph = split_argument(name.substr(0, at));
+    if (graph.name == "spanning_tree" && graph.has_argument) graph = split_argument(graph.argument);
+    require_listed("topology", graph.name, topology::list_topologies());
+    if (at != std::string::npos)
+      require_listed("mixing weights", split_argument(name.substr(at + 1)).name, topology::list_weights());
+  }
   for (const std::string& memory : selection.memory) require_listed("memory", memory, {{"host", ""}, {"device", ""}});
   for (const std::string& transport : selection.transports)
     if (transport != kBaseline) exchange::uses_arena(transport);
