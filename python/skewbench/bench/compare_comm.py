@@ -87,6 +87,11 @@ def require_within(a: CommResult, b: CommResult, percent: float) -> str:
     lost = [f"{right['case']} ({comm_results.status_text(right)})" for _, right in pairs if not has_times(right)]
     if lost:
         raise Error(f"these rows have a time in A, but none in B: {first_few(lost)}")
+    # B may select fewer rows than A, but must not lose them because, for example, NCCL has stopped working.
+    dropped = b.facts.get("dropped", "")
+    missing = sum(map(has_times, a.rows)) - len(pairs)
+    if missing and dropped and dropped != a.facts.get("dropped"):
+        raise Error(f"B lacks {missing} of A's timed rows, and has dropped combinations: {dropped}")
     judged = [pair for pair in pairs if _is_judged(*pair)]
     if not judged:
         raise Error("no row can be judged: each is noisy, or has too few samples for an interval")

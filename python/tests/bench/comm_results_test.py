@@ -126,6 +126,7 @@ class CommResultsTest(FolderTest):
         ([row(2e-3, spread=0.5)], {}, ""),
         ([row(1.13e-3), row(bytes=4)], {}, "slower by more than 10 % in 1 of 2 rows"),
         ([row(), row(bytes=4, verdict="INCORRECT")], {}, "a time in A, but none in B"),
+        ([row()], {"dropped": "no NCCL"}, "B lacks 1 of A's timed rows, and has dropped combinations: no NCCL"),
         ([row()], {"incomplete": "yes"}, "is unfinished"),
         ([row(verdict="NOISY", reason="busy")], {}, "no row can be judged"),
         ([row(workers=3), row(hosts=2)], {}, "no rows match"),
