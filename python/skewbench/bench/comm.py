@@ -34,8 +34,7 @@ def default_ranks(target: Target, options: list[str], nodes: int | None) -> int:
         ranks = (nodes or target.cluster.nodes) * target.cluster.ranks_per_node
     else:
         ranks = launch.default_ranks(on_device=_uses_gpus(options))
-    workers = [int(count) for count in re.findall(r"\d+", option_value(options, "--workers"))]
-    return max(2, min([ranks, *workers]))
+    return max(2, min([ranks, *_worker_counts(options)]))
 
 
 def run(target: Target, options: list[str], rank_counts: list[int], node_counts: list[int], quick: bool) -> int:
@@ -67,8 +66,11 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
             raise Error(
                 "several --nodes fill each node, so omit --ranks; `--nodes 8 --ranks 2,4,8` has one rank on each"
             )
+        ranks_per_node = target.cluster.ranks_per_node
+        if _worker_counts(options):  # a rank needs a worker
+            ranks_per_node = min(ranks_per_node, max(_worker_counts(options)) // max(node_counts))
         # comm_bench puts a row on the fewest hosts that hold its ranks.
-        rank_counts = [count * target.cluster.ranks_per_node for count in node_counts]
+        rank_counts = [count * ranks_per_node for count in node_counts]
     ranks = max(rank_counts, default=0) or default_ranks(target, options, nodes)
     if quick and not rank_counts and not target.cluster:
         ranks = min(ranks, MAX_QUICK_RANKS)
@@ -111,6 +113,10 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
     if target.cluster:
         steps.append(Step([sys.executable, "-m", "skewbench", "report", result]))
     return target.start(steps, nodes)
+
+
+def _worker_counts(options: list[str]) -> list[int]:
+    return [int(count) for count in re.findall(r"\d+", option_value(options, "--workers"))]
 
 
 def _uses_gpus(options: list[str]) -> bool:

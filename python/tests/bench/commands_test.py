@@ -116,6 +116,7 @@ def test_a_dry_run_needs_no_build_and_writes_nothing(cli, tmp_path, name, where)
         ("--nodes 4 --ranks 4", "--nodes=4 --ntasks-per-node=1", "--ntasks=4 .*comm_bench --out"),
         ("--ranks 40,2", "--nodes=2 --ntasks-per-node=20", "--ntasks=40 .* --ranks=40,2"),
         ("--nodes 1,2,8", "--nodes=8 --ntasks-per-node=32", "--ntasks=256 .* --ranks=32,64,256"),
+        ("--nodes 1,2,4 --workers 16", "--nodes=4 --ntasks-per-node=4", "--ntasks=16 .* --ranks=4,8,16"),
         ("--nodes 2 --workers 8,64", "--nodes=2 --ntasks-per-node=4", "--ntasks=8 .* --workers 8,64 --out"),
     ],
 )
