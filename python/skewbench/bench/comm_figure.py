@@ -19,6 +19,7 @@ if TYPE_CHECKING:  # figure_style must be the first to import Matplotlib
 MAX_LINES_WITH_CODECS = 10  # with more, codecs appear only in their own figure
 MAX_NAMED_HOSTS = 16  # on an axis of the link matrix
 ORANGE = "#d55e00"
+HOLLOW = {"markersize": 6, "markerfacecolor": "white"}  # covers the marker of a noisy row
 
 
 def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
@@ -94,7 +95,7 @@ def _plot_times(panel: plt.Axes, line: list[dict], axis: str, style: dict) -> No
     panel.fill_between(x, low, high, color=style["color"], alpha=0.15, linewidth=0)
     panel.plot(x, median, **style)
     for row in filter(why_noisy, line):
-        panel.plot(row[axis], row["t_p50_s"], **style | {"markersize": 6, "markerfacecolor": "white"})
+        panel.plot(row[axis], row["t_p50_s"], **style | HOLLOW)
 
 
 def _finish_times(figure: plt.Figure, lines: list[list[dict]], styles: dict, title: str, caption: str) -> Drawing:
@@ -104,7 +105,7 @@ def _finish_times(figure: plt.Figure, lines: list[list[dict]], styles: dict, tit
     legend_below(figure, {", ".join(name): style for name, style in styles.items()})
     caption = f"Medians with their 95 % intervals. {caption}"
     if any(why_noisy(row) for line in lines for row in line):
-        caption += " Hollow times are noisy."
+        caption += " Hollow points are noisy."
     return Drawing(figure, title, caption)
 
 
@@ -125,6 +126,8 @@ def _sizes(lines: list[list[dict]]) -> Drawing:
         style, sizes = styles[_line_name(line)], [row["bytes"] for row in line]
         _plot_times(axes[0], line, "bytes", style)
         axes[1].plot(sizes, [comm_results.busbw(row) / 1e9 for row in line], clip_on=False, **style)
+        for row in filter(why_noisy, line):
+            axes[1].plot(row["bytes"], comm_results.busbw(row) / 1e9, clip_on=False, **style | HOLLOW)
         if line[0]["operation"] == "overlap":
             axes[2].plot(sizes, [100 * row["hidden_share"] for row in line], clip_on=False, **style)
     axes[1].set(ylabel="busbw (GB/s)", ylim=(0, None), xscale="log")

@@ -161,6 +161,14 @@ def test_operations_share_their_axes_against_size_and_ranks(tmp_path):
     assert drawn == {"sizes1": 2 * [[4, 4096]], "sizes2": 2 * [[4, 4096]], "ranks": 2 * [[2, 4]]}
 
 
+def test_a_noisy_row_is_hollow_in_time_and_in_bandwidth(tmp_path):
+    rows = [row(), row(bytes=4, verdict="NOISY", reason="busy")]
+    figure = dict(comm_figure.drawings(comm_results.read(write(tmp_path / "comm.h5", rows))))["sizes1"].figure
+    comm_figure.plt.close("all")
+    for panel in figure.axes:
+        assert [list(line.get_xdata()) for line in panel.lines if line.get_markerfacecolor() == "white"] == [[4]]
+
+
 def codec_rows(**given):
     """Returns float32, and a codec that saves 1.5 MB for 3 ms more computation."""
     plain = row(0.02, busiest_link_bytes=2_000_000, payload_bytes=400, processing_s=0.001, **given)
