@@ -21,7 +21,7 @@ namespace {
 /// Of two texts of the same length, size_text() takes the one whose unit comes first.
 constexpr Unit kPrintedSizes[] = {{"GiB", 0x1p30}, {"MiB", 0x1p20}, {"KiB", 0x1p10}, {"GB", 1e9},
                                   {"MB", 1e6},     {"KB", 1e3},     {"B", 1}};
-/// A single letter is binary, as in nccl-tests and OSU.
+/// A single letter is binary, as in nccl-tests.
 constexpr Unit kTypedSizes[] = {{"B", 1},      {"KB", 1e3},     {"MB", 1e6},     {"GB", 1e9},     {"TB", 1e12},
                                 {"PB", 1e15},  {"KiB", 0x1p10}, {"MiB", 0x1p20}, {"GiB", 0x1p30}, {"K", 0x1p10},
                                 {"M", 0x1p20}, {"G", 0x1p30},   {"k", 0x1p10},   {"m", 0x1p20},   {"g", 0x1p30}};
