@@ -41,10 +41,6 @@ class Cost:
         return self.row["payload_bytes"] / (self.plain["payload_bytes"] or math.nan)
 
     @property
-    def link_bytes(self) -> int:
-        return self.row["busiest_link_bytes"]
-
-    @property
     def speed_up(self) -> float:
         return self.plain["t_p50_s"] / self.row["t_p50_s"]
 
@@ -53,7 +49,7 @@ class Cost:
         """In bytes per second of a rank's link. NaN for float32, on one rank, and if unknown."""
         if not self.has_codec or self.row["ranks"] == 1:
             return math.nan
-        bandwidth = break_even(self.plain["busiest_link_bytes"] - self.link_bytes, self.codec_seconds)
+        bandwidth = break_even(self.plain["busiest_link_bytes"] - self.row["busiest_link_bytes"], self.codec_seconds)
         if bandwidth == math.inf and self.speed_up <= 1:  # the round contradicts it
             return math.nan
         return bandwidth
