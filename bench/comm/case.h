@@ -22,6 +22,7 @@ struct Case {
   std::string operation = "gossip";  ///< NAME or NAME:CODEC, with a name from operation_table()
   int64_t bytes = 1 << 20;           ///< size of a worker's vector
   int hosts = 1;                     ///< that its ranks are on; it depends on the job, so the name leaves it out
+  bool may_reorder_ranks = true;     ///< not in the name either, so that `bench compare` can show the gain
 
   bool operator==(const Case&) const = default;
   bool differs_only_in_size(Case other) const;

@@ -36,7 +36,7 @@ namespace {
 
 struct CommandLine {
   Selection selection;
-  std::string out;
+  std::string out, reorder_ranks = "on";
   Budget budget;
   double timeout = exchange::kTimeout;
 };
@@ -95,6 +95,9 @@ void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
   app.add_option("--iterations", line.budget.iterations,
                  "Time this many single rounds per row, or periods\nof a changing graph; p99 needs 100 rounds")
       ->check(positive);
+  app.add_option("--reorder-ranks", line.reorder_ranks, "Put neighbouring workers on the same host")
+      ->transform(CLI::IsMember({"on", "off"}, CLI::ignore_case))
+      ->capture_default_str();
   app.add_option("--out", line.out,
                  "Write OUT.jsonl, OUT.csv and OUT.h5, and the\nlinks between the hosts as OUT.network.csv");
   app.add_option("--timeout", line.timeout,
@@ -260,6 +263,7 @@ void measure_rows(std::vector<Row>& rows, const Job& job, Budget budget, harness
 bool run(const CommandLine& line, const exchange::Communicator& all, const std::string& argv, bool& has_started) {
   Job job{all};
   Plan plan = plan_valid_rows(line.selection, job);
+  for (Row& row : plan.rows) row.config.may_reorder_ranks = line.reorder_ranks == "on";
   exchange::agree(all, [&] {
     if (all.rank() == 0 && !line.out.empty()) harness::require_unused_name(line.out);
   });

@@ -219,6 +219,20 @@ TEST(Measure, CountsTheBytesThatLeaveTheBusiestHost) {
   EXPECT_TRUE(std::isnan(library.limit_share));
 }
 
+TEST(Measure, ReordersTheRanksOnEveryTransport) {
+  if (all().size() != 8) return;
+  for (const std::string& transport : exchange::transport_names(/*on_device=*/false)) {
+    Case each{"binary_tree", /*workers=*/8, /*ranks=*/8, "host", transport, "relay_sum", kBytes, /*hosts=*/2};
+    const Row reordered = measure(each, all(), host_names(8, 4), Memory(), {.iterations = 1});
+    each.may_reorder_ranks = false;
+    const Row kept = measure(each, all(), host_names(8, 4), Memory(), {.iterations = 1});
+    expect_passed(reordered);
+    EXPECT_TRUE(reordered.is_reordered && !kept.is_reordered) << transport;
+    EXPECT_EQ(reordered.load.wire, kept.load.wire) << transport;
+    EXPECT_LE(2 * reordered.load.busiest_host.value(), kept.load.busiest_host.value()) << transport;
+  }
+}
+
 TEST(Measure, AllTransportsCountTheSameBytes) {
   std::vector<std::string> transports = exchange::transport_names(/*on_device=*/false);
   transports.push_back(kBaseline);

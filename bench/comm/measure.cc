@@ -11,6 +11,7 @@
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
 #include "bench/harness/environment.h"
+#include "comm/exchange/reordering.h"
 
 namespace skewbench::bench_comm {
 namespace {
@@ -384,19 +385,10 @@ bool have_all_ranks_failed(const exchange::Communicator& failures) {
   return is_done != 0;
 }
 
-}  // namespace
-
-std::string why_noisy(const Row& row) {
-  if (row.is_oversubscribed) return "more ranks than cores";
-  if (row.cpu_share < kMinCpuUtilisation)
-    return fmt::format("a rank ran for only {:.0f} % of the time", 100 * row.cpu_share);
-  const double ratio = row.seconds.p50 / row.seconds.minimum;
-  if (ratio > kMaxMedianOverMinimum) return fmt::format("the median is {:.1f} times the minimum", ratio);
-  return "";
-}
-
-Row measure(const Case& config, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
-            Memory memory, Budget budget, const Implementations& implementations) {
+/// measure(), with the ranks in the order given.
+Row measure_in_order(const Case& config, const exchange::Communicator& communicator,
+                     const std::vector<std::string>& hosts, Memory memory, Budget budget,
+                     const Implementations& implementations) {
   Row row{config};
   row.is_oversubscribed = harness::count_cores(communicator.handle()).is_oversubscribed;
   row.reason = exceeded_limit(config, communicator);
@@ -416,6 +408,41 @@ Row measure(const Case& config, const exchange::Communicator& communicator, cons
     // Otherwise some rank is waiting for this one in the middle of the row, and only an abort can end that.
     REQUIRE(have_all_ranks_failed(failures), "{}: {}", config.name(), row.reason);
   }
+  return row;
+}
+
+/// Returns an order of the ranks that puts neighbours on the same host. It is the same for all transports.
+topology::RankOrder order_for_case(const Case& config, const std::vector<std::string>& hosts) {
+  if (!config.may_reorder_ranks) return {};
+  std::vector<int> first_ranks;  // [rank]: of its host
+  for (const std::string& host : hosts)
+    first_ranks.push_back(static_cast<int>(std::ranges::find(hosts, host) - hosts.begin()));
+  const bool is_per_edge = find_operation(config.operation).vectors_per_edge > 0;
+  return exchange::choose_rank_order(config.make_topology(),
+                                     is_per_edge ? exchange::Addressing::per_edge : exchange::Addressing::per_worker,
+                                     first_ranks);
+}
+
+}  // namespace
+
+std::string why_noisy(const Row& row) {
+  if (row.is_oversubscribed) return "more ranks than cores";
+  if (row.cpu_share < kMinCpuUtilisation)
+    return fmt::format("a rank ran for only {:.0f} % of the time", 100 * row.cpu_share);
+  const double ratio = row.seconds.p50 / row.seconds.minimum;
+  if (ratio > kMaxMedianOverMinimum) return fmt::format("the median is {:.1f} times the minimum", ratio);
+  return "";
+}
+
+Row measure(const Case& config, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
+            Memory memory, Budget budget, const Implementations& implementations) {
+  const topology::RankOrder order = order_for_case(config, hosts);
+  const std::unique_ptr<exchange::Communicator> reordered = exchange::reorder_ranks(communicator, order);
+  if (!reordered) return measure_in_order(config, communicator, hosts, memory, budget, implementations);
+  std::vector<std::string> reordered_hosts;
+  for (const int rank : order.ranks) reordered_hosts.push_back(hosts[static_cast<std::size_t>(rank)]);
+  Row row = measure_in_order(config, *reordered, reordered_hosts, memory, budget, implementations);
+  row.is_reordered = true;
   return row;
 }
 

@@ -27,6 +27,7 @@ struct Budget {
 std::string why_noisy(const Row& row);
 
 /// Collective over the case's ranks, which all get the row. `hosts` has the host name of each rank.
+/// They are reordered as in training, if the case allows it.
 /// An exception on all ranks becomes the row's status. Throws if only some of them fail.
 Row measure(const Case& config, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
             Memory memory, Budget budget, const Implementations& implementations = {});

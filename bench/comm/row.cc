@@ -132,6 +132,7 @@ harness::Columns Row::columns() const {
           {"workers", int64_t{config.workers}},
           {"ranks", int64_t{config.ranks}},
           {"hosts", int64_t{config.hosts}},
+          {"reordered", int64_t{is_reordered}},
           {"bytes", config.bytes},
           {"transport", config.transport},
           {"operation", config.operation},
@@ -185,9 +186,10 @@ void print_block_heading(const Row& first) {
   fmt::print("\n");
   print_comment(fmt::format("{} on {}, transport {}{}", config.operation, config.topology, config.transport,
                             config.on_device() ? ", device memory" : ""));
-  print_comment(fmt::format("{} on {} ({}{} per rank), {}{}", counted(config.workers, "worker"),
+  print_comment(fmt::format("{} on {} ({}{} per rank), {}{}{}", counted(config.workers, "worker"),
                             counted(config.ranks, "rank"), config.workers % config.ranks == 0 ? "" : "up to ",
                             ceil_div(config.workers, config.ranks), counted(config.hosts, "host"),
+                            first.is_reordered ? ", ranks reordered" : "",
                             first.is_oversubscribed ? "; MORE RANKS THAN CORES" : ""));
   std::string names, units;
   for (const Cell& cell : cells_of(first)) {

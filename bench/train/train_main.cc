@@ -17,6 +17,7 @@
 #include "bench/train/run/case_runner.h"
 #include "bench/train/run/timing_run.h"
 #include "bench/train/tasks/python_process.h"
+#include "comm/exchange/reordering.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/partial_file.h"
 
@@ -77,6 +78,27 @@ Settings agree_on_settings(const CommandLine& line, const exchange::Communicator
   return *settings;
 }
 
+/// Returns an order of the ranks that puts neighbours on the same host. An algorithm that all-reduces while it trains
+/// keeps the order, because that needs consecutive ranks on a host. One in Python may, and most on a star do.
+topology::RankOrder order_for_training(const Settings& settings, const std::vector<int>& hosts) {
+  const AlgorithmEntry& algorithm = find_algorithm(settings.options.text("algorithm")).entry;
+  if (algorithm.uses_all_reduce || settings.algorithm_file || algorithm.runs_on == star) return {};
+  const bool relays = algorithm.runs_on == trees || algorithm.runs_on == one_tree;
+  const bool is_per_edge = relays || algorithm.is_asynchronous || settings.hyper.absence.any();
+  return exchange::choose_rank_order(
+      settings.topology, is_per_edge ? exchange::Addressing::per_edge : exchange::Addressing::per_worker, hosts);
+}
+
+/// Collective. Returns the reordered ranks and adds a line for the log, or returns null if they keep their order.
+std::unique_ptr<exchange::Communicator> reorder_for_training(Settings& settings, const exchange::Communicator& world) {
+  const topology::RankOrder order = agreed([&] { return order_for_training(settings, world.hosts()); });
+  if (!order.ranks.empty())
+    settings.choices.push_back(
+        fmt::format("ranks reordered: the busiest host sends {:.4g} instead of {:.4g} vectors per round",
+                    order.vectors_after, order.vectors_before));
+  return exchange::reorder_ranks(world, order);
+}
+
 /// Prints an error message, below the traceback if it has one.
 void print_error(const std::string& prefix, std::string_view text) {
   const std::size_t end = text.rfind(kEndOfTraceback);
@@ -107,6 +129,7 @@ int run(int argc, char** argv) {
   listen_for_requests();
   const exchange::MpiSession session(&argc, &argv, line.timeout, line.options.text("device") == "cuda");
   const exchange::Communicator& communicator = session.world();
+  std::unique_ptr<exchange::Communicator> reordered;
   try {
     line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
@@ -124,9 +147,11 @@ int run(int argc, char** argv) {
     settings.preflight = line.preflight;
     settings.cuda_graph = line.cuda_graph;
     settings.cuda_streams = line.cuda_streams;
+    if (line.may_reorder_ranks) reordered = reorder_for_training(settings, communicator);
     std::optional<Trace> trace;
     if (!line.trace.empty()) agreed([&] { trace.emplace(line.trace, communicator); });
-    const int code = train_with_log(settings, line, fmt::format("{}", fmt::join(argv, argv + argc, " ")), communicator);
+    const int code = train_with_log(settings, line, fmt::format("{}", fmt::join(argv, argv + argc, " ")),
+                                    reordered ? *reordered : communicator);
     if (trace) agreed([&] { trace->write(settings.case_string); });
     if (trace && code == kStoppedOnRequest && communicator.rank() == 0)
       fmt::print("to resume, give --trace another name\n");

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "comm/exchange/phase_timer.h"
+#include "comm/exchange/reordering.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/random.h"
 
@@ -67,7 +68,7 @@ void Exchange::post(int handle, int worker, Slice slice) { post(handle, worker, 
 void Exchange::post(int handle, int from, int to, Slice slice) {
   ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
   REQUIRE(placement_.hosts(from), "worker {} posts on channel {} but is not hosted by rank {}", from, channel.spec.name,
-          communicator().rank());
+          world_rank());
   REQUIRE(channel.spec.fixed_length ? slice.count == channel.spec.bound : slice.count <= channel.spec.bound,
           "worker {} posts {} elements on channel {}, whose messages have {}{}", from, slice.count, channel.spec.name,
           channel.spec.fixed_length ? "" : "at most ", channel.spec.bound);
@@ -347,8 +348,8 @@ Slice Exchange::received(int handle, int from, int to) const {
           "channel {} is read before its round {} has ended", channel.spec.name, channel.round);
   const int edge = channel.plan->graph->edge_index(from, to);
   REQUIRE(edge >= 0 && placement_.hosts(to),
-          "rank {} reads a message {} -> {} on channel {}; the graph of round {} has no such edge to it",
-          communicator().rank(), from, to, channel.spec.name, channel.round);
+          "rank {} reads a message {} -> {} on channel {}; the graph of round {} has no such edge to it", world_rank(),
+          from, to, channel.spec.name, channel.round);
   if (loses(from, to, channel.spec.lane, channel.round)) return {};
   if (placement_.hosts(from)) return sent(channel, from, to);
   return channel.arrived[static_cast<std::size_t>(channel.plan->arrival[static_cast<std::size_t>(edge)])];

@@ -94,12 +94,12 @@ ncclResult_t ncclGetUniqueId(ncclUniqueId* id) {
 }
 
 ncclResult_t ncclCommInitRank(ncclComm_t* comm, int ranks, ncclUniqueId, int rank) {
-  int world = 0, mine = 0;
+  int world = 0;
   MPI_Comm_size(MPI_COMM_WORLD, &world);
-  MPI_Comm_rank(MPI_COMM_WORLD, &mine);
-  if (ranks != 1 && (ranks != world || rank != mine)) return ncclInvalidArgument;
+  if (ranks != 1 && ranks != world) return ncclInvalidArgument;
   auto* made = new ncclComm{MPI_COMM_NULL, rank, ranks};
-  if (MPI_Comm_dup(ranks == 1 ? MPI_COMM_SELF : MPI_COMM_WORLD, &made->mpi) != MPI_SUCCESS) return ncclRemoteError;
+  if (MPI_Comm_split(ranks == 1 ? MPI_COMM_SELF : MPI_COMM_WORLD, /*color=*/0, rank, &made->mpi) != MPI_SUCCESS)
+    return ncclRemoteError;
   MPI_Comm_set_errhandler(made->mpi, MPI_ERRORS_RETURN);
   *comm = made;
   return ncclSuccess;

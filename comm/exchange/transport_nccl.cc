@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include <array>
-#include <cstring>
 #include <exception>
 
+#include "comm/exchange/reordering.h"
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/queue.h"
 
@@ -129,14 +129,8 @@ std::string why_no_nccl(const Communicator& communicator, Memory memory) {
   (void)ncclGetVersion(&version);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &version, 1, MPI_INT, MPI_MIN, communicator.handle()));
   if (version == 0) return "NCCL is not installed";
-  constexpr int kLength = 320;
-  std::array<char, kLength> mine{};
-  std::vector<char> all(static_cast<std::size_t>(kLength * communicator.size()));
-  agree(communicator, [&] { std::strncpy(mine.data(), gpu_name().c_str(), kLength - 1); });
-  MPI_CALL(MPI_Allgather(mine.data(), kLength, MPI_CHAR, all.data(), kLength, MPI_CHAR, communicator.handle()));
-  std::vector<std::string> gpus;
-  for (std::size_t at = 0; at < all.size(); at += kLength) gpus.emplace_back(all.data() + at);
-  return shared_gpu_error(gpus);
+  const auto own_gpu = [] { return Properties{{"gpu", gpu_name()}}; };
+  return shared_gpu_error(gather_in_world_order(communicator, own_gpu).at("gpu"));
 }
 
 std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory) {

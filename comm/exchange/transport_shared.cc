@@ -14,6 +14,7 @@
 #include <exception>
 #include <iterator>
 
+#include "comm/exchange/reordering.h"
 #include "comm/exchange/transport.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/process_file.h"
@@ -40,7 +41,7 @@ static_assert(std::atomic<int64_t>::is_always_lock_free);
 
 /// The information needed to map a rank's arena.
 struct ArenaInfo {
-  int rank;
+  int rank, world_rank;
   ProcessFile file;
   int64_t mailboxes;
 };
@@ -67,7 +68,8 @@ class SharedTransport : public Transport {
       : Transport(communicator, memory), host_(host.handle()),
         mailboxes_(static_cast<Mailbox*>(arena().allocate(host_.size() * static_cast<int64_t>(sizeof(Mailbox))))),
         peer_index_(static_cast<std::size_t>(communicator.size()), -1), exceptions_(std::uncaught_exceptions()) {
-    const ArenaInfo own{communicator.rank(), describe_file(arena().file(), static_cast<std::size_t>(arena().bytes())),
+    const ArenaInfo own{communicator.rank(), world_rank(),
+                        describe_file(arena().file(), static_cast<std::size_t>(arena().bytes())),
                         offset_of(mailboxes_)};
     std::vector<ArenaInfo> infos(static_cast<std::size_t>(host_.size()));
     MPI_CALL(MPI_Allgather(&own, sizeof own, MPI_BYTE, infos.data(), sizeof own, MPI_BYTE, host_.handle()));
@@ -174,7 +176,7 @@ class SharedTransport : public Transport {
   }
 
   const std::byte* map(const ArenaInfo& info) {
-    void* const begin = map_file(info.file, fmt::format("the shared memory of rank {}", info.rank));
+    void* const begin = map_file(info.file, fmt::format("the shared memory of rank {}", info.world_rank));
     mapped_.emplace_back(begin, info.file.bytes);
     return static_cast<const std::byte*>(begin);
   }

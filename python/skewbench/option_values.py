@@ -11,7 +11,7 @@ NOT_PART_OF_A_CASE = {"out", "data", "case", "list", "show-case", "trajectory", 
 KEEP_THE_RATE = {
     *NOT_PART_OF_A_CASE,
     *LAUNCH,
-    *("device", "threads", "kernels", "exchange", "replica-check"),
+    *("device", "threads", "kernels", "exchange", "reorder-ranks", "replica-check"),
     *("checkpoint-every", "if-changed", "preflight", "save-model", "comm-trace", "trace"),
 }
 

@@ -34,6 +34,7 @@ const OptionGroup kExecution = {
      {"threads", "1",
       "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with "
       "--task."},
+     {"reorder-ranks", "on", "Put neighbouring workers on the same host: on | off. Results do not depend on it."},
      {"replica-check", "sample",
       "Steps of a Python algorithm or task that are repeated to detect hidden state: sample | all. Results do not "
       "depend on it."},
@@ -121,6 +122,12 @@ std::map<std::string, std::string> read_arguments(const std::vector<std::string>
             value);
   }
   return given;
+}
+
+bool is_switched_on(const std::map<std::string, std::string>& given, const std::string& name) {
+  const std::string& value = given.at(name);
+  REQUIRE(value == "on" || value == "off", "--{} must be on or off, not {}", name, value);
+  return value == "on";
 }
 
 /// Points the task or algorithm of a --case to a file in another folder. `option` is the one that names it in the case.
@@ -253,7 +260,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
     REQUIRE(!given.contains(name) || line.options.text("device") != "host", "--{} {} requires --device cuda", name,
             given[name]);
   for (const Option& option : kExecution.options) given.emplace(option.name, option.default_value);
-  for (const char* name : {"save-model", "cuda-graph", "if-changed"}) given[name] = in_lower_case(given[name]);
+  for (const char* name : {"save-model", "cuda-graph", "reorder-ranks", "if-changed"})
+    given[name] = in_lower_case(given[name]);
   line.data = given["data"];
   line.out = given["out"];
   line.variant = given["variant"];
@@ -281,9 +289,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   REQUIRE(threads >= 1 && threads <= 1024, "--threads must be from 1 to 1024, not {}", threads);
   REQUIRE(threads == 1 || line.options.text("device") == "host", "--threads {} requires --device host", threads);
   line.threads = static_cast<int>(threads);
-  line.cuda_graph = given["cuda-graph"] == "on";
-  REQUIRE(line.cuda_graph || given["cuda-graph"] == "off", "--cuda-graph must be on or off, not {}",
-          given["cuda-graph"]);
+  line.may_reorder_ranks = is_switched_on(given, "reorder-ranks");
+  line.cuda_graph = is_switched_on(given, "cuda-graph");
   const int64_t streams = parse_integer(given["cuda-streams"], "--cuda-streams");
   REQUIRE(streams >= 1 && streams <= 32, "--cuda-streams must be from 1 to 32, not {}", streams);
   line.cuda_streams = static_cast<int>(streams);

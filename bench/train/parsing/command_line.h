@@ -13,7 +13,7 @@ struct CommandLine {
   std::vector<std::string> time_on;  ///< networks; empty for a training run
   double timeout = 0;
   int threads = 1, cuda_streams = 1;
-  bool cuda_graph = true;
+  bool cuda_graph = true, may_reorder_ranks = true;
   bool preflight = false, comm_trace = false;
   CheckpointRules checkpoints;
   std::vector<std::string> queries;  ///< such as "help" or "show-case"; empty for a training run

@@ -11,6 +11,7 @@
 #include "bench/train/parsing/checks.h"
 #include "bench/train/run/host_images.h"
 #include "bench/train/tasks/python_task.h"
+#include "comm/exchange/reordering.h"
 #include "kernels/device/device.h"
 #include "kernels/products/dnnl_version.h"
 #include "partitions/data_warnings.h"
@@ -80,6 +81,15 @@ TextPairs local_platform(const LoadedCase<T>& run) {
   return own;
 }
 
+/// Returns the world ranks in the order of their workers, or "" if that is ascending.
+std::string rank_order_text(const exchange::PropertiesByRank& all) {
+  const std::vector<std::string>& ranks = all.at("world_rank");
+  const std::vector<std::string>& positions = all.at("position");
+  std::vector<std::string> order(ranks.size());
+  for (std::size_t k = 0; k < ranks.size(); ++k) order[std::stoul(positions[k])] = ranks[k];
+  return order == ranks ? "" : fmt::format("{}", fmt::join(order, " "));
+}
+
 /// Throws if one step draws more samples than the data or the whole run has.
 /// With --task and the default --batch, it returns a note for the log instead.
 template <class T>
@@ -112,7 +122,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
       build(build_hash(settings.options.text("algorithm"), settings.options.text("model"))),
       trainer(settings, data.dataset, data.partition, communicator, python_task<T>(data)) {
   const TextPairs own = local_platform(*this);
-  const exchange::PropertiesByRank all = exchange::gather_properties(communicator, [&] {
+  const exchange::PropertiesByRank all = exchange::gather_in_world_order(communicator, [&] {
     exchange::Properties properties = harness::core_properties(communicator.host(), settings.threads);
     properties.insert(own.begin(), own.end());
     if (data.python) properties["initial"] = std::to_string(data.python->initial_checksum());
@@ -125,6 +135,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
   });
   cores = harness::cores_from(all);
   platform = compare_platforms(own, all);
+  if (const std::string order = rank_order_text(all); !order.empty()) platform.facts.emplace_back("rank_order", order);
   has_checkpoints = all.contains("checkpoints");
   warning = joined_warnings(settings, data, platform, message_size_warning(settings, ctx.layout(), ctx.exchanged()));
   if (data.python) require_same_task(settings, all.at("initial"), "initial parameters");

@@ -15,6 +15,7 @@
 #include "bench/harness/environment.h"
 #include "bench/train/io/build_hash.h"
 #include "bench/train/io/checkpoint.h"
+#include "comm/exchange/reordering.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/names.h"
 #include "kernels/base/partial_file.h"
@@ -54,7 +55,7 @@ void require_same_program_and_data(const Settings& settings, const partitions::D
     const char* const other = own.program != first.program ? "was built from other sources"
                               : own.data != first.data     ? "has read other data"
                                                            : nullptr;
-    REQUIRE(!other, "rank {} on {} {} than rank 0 on {}", communicator.rank(), own.host.data(), other,
+    REQUIRE(!other, "rank {} on {} {} than rank 0 on {}", exchange::world_rank(), own.host.data(), other,
             first.host.data());
   });
 }

@@ -1,5 +1,7 @@
 #include "bench/train/run/timers.h"
 
+#include "comm/exchange/reordering.h"
+
 namespace skewbench::train {
 namespace {
 
@@ -11,12 +13,17 @@ constexpr std::pair<double exchange::PhaseSeconds::*, std::vector<double> Evalua
     {&exchange::PhaseSeconds::mix, &EvaluationRow::seconds_mix},
     {&exchange::PhaseSeconds::evaluation, &EvaluationRow::seconds_evaluation}};
 
+/// Returns this process's index in a column. A run has all ranks of the job, or one.
+std::size_t own_column_entry(const exchange::Communicator& communicator) {
+  return communicator.size() == 1 ? 0 : static_cast<std::size_t>(exchange::world_rank());
+}
+
 }  // namespace
 
 void Timers::gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> arrays) const {
   for (const auto& [phase, column] : kPhases) {
     (row.*column).assign(static_cast<std::size_t>(communicator_.size()), 0);
-    (row.*column)[static_cast<std::size_t>(communicator_.rank())] = seconds_.*phase;
+    (row.*column).at(own_column_entry(communicator_)) = seconds_.*phase;
     arrays.push_back(exchange::writable_bytes(row.*column));
   }
   exchange::merge_ranks(communicator_, arrays);
@@ -24,8 +31,7 @@ void Timers::gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> a
 }
 
 void Timers::restore(const EvaluationRow& row) {
-  for (const auto& [phase, column] : kPhases)
-    seconds_.*phase = (row.*column)[static_cast<std::size_t>(communicator_.rank())];
+  for (const auto& [phase, column] : kPhases) seconds_.*phase = (row.*column).at(own_column_entry(communicator_));
   start_ = MPI_Wtime() - row.seconds_total;
 }
 

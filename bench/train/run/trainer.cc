@@ -11,6 +11,7 @@
 #include "bench/train/run/saved_model.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pytorch_order.h"
+#include "comm/exchange/reordering.h"
 #include "kernels/device/capabilities.h"
 #include "kernels/device/device.h"
 
@@ -23,7 +24,7 @@ namespace {
 std::unique_ptr<device::Queue> open_device(const Settings& settings, const exchange::Communicator& communicator) {
   if (!settings.on_device) return nullptr;
   error_context() =
-      fmt::format("rank {} of {}, case {}", communicator.rank(), communicator.size(), settings.case_string);
+      fmt::format("rank {} of {}, case {}", exchange::world_rank(), communicator.size(), settings.case_string);
   const int local = communicator.host().rank();
   std::unique_ptr<device::Queue> queue;
   exchange::agree(communicator, [&] {

@@ -17,7 +17,7 @@ AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "byt
 COLUMNS = {*AXES, "case", "verdict", "oversubscribed", "t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share"}
 SERIES = (*AXES[:-1], "hosts")  # rows that agree in these differ only in their size
 # Older files lack these columns.
-LATER_COLUMNS = ("t_mean_s", "algbw", "busbw", "codec_error", "busiest_host_bytes")
+LATER_COLUMNS = ("t_mean_s", "algbw", "busbw", "codec_error", "busiest_host_bytes", "reordered")
 SIZE_UNITS = {"GiB": 2**30, "MiB": 2**20, "KiB": 2**10, "GB": 10**9, "MB": 10**6, "KB": 10**3, "B": 1}
 
 

@@ -102,6 +102,28 @@ class SameBits(HostsTest):
                 self.assertIn("MPI neighbour collectives between hosts", environment_of(out)["exchange"])
                 self.assert_bits_of_one_host(out, WIDE | scheme)
 
+    def test_reordered_ranks_keep_their_names_and_resume_in_another_order(self):
+        edges = self.folder / "chain.txt"
+        edges.write_text("2 0\n0 1\n1 3\n")
+        changes = {"algorithm": "relaysgd", "topology": f"file:{edges}", "workers": "4", "exchange": "auto"}
+        changes |= {"epochs": "200steps", "eval-every": "100steps"}
+        cluster, out = self.make_hosts(2, rate="10mbit"), self.folder / "reordered.h5"  # 11 s at least
+        launcher = cluster.launcher(TRAIN, ranks_per_host=2)
+        process = self.start(SMALL | changes | {"reorder-ranks": "off"}, 4, out, launcher=launcher)
+        self.wait_for_line(process, lambda line: " parameters; " in line)
+        launch.send_signal(signal.SIGUSR1, self.ranks_on(cluster, "host1"))
+        output, _ = process.communicate(timeout=SECONDS)
+        self.assertEqual(process.returncode, 42, output)
+        self.assertNotIn("rank_order", out.with_suffix(".running.txt").read_text())
+
+        cluster.limit("1gbit")
+        output = self.finish(self.start(SMALL | changes, 4, out, launcher=launcher))
+        self.assertRegex(output, r"resuming after step [1-9]")
+        self.assertIn("ranks reordered: the busiest host sends 1 instead of 2 vectors per round", output)
+        self.assertEqual(environment_of(out)["rank_order"], "0 2 1 3")  # workers 0 and 2 share host1
+        self.assertEqual(environment_of(out)["placement"], "host1: 0-1, host2: 2-3")
+        self.assert_bits_of_one_host(out, changes)
+
     def test_an_all_reduce_of_many_workers_sends_at_most_two_vectors_a_rank(self):
         changes, out = WIDE | SCHEMES["all_reduce"], self.folder / "running_sum.h5"
         self.finish(self.start_on(self.make_hosts(3), SMALL | changes, out))
