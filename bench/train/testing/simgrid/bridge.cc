@@ -141,6 +141,7 @@ FORWARD(MPI_Comm_dup, 1);
 FORWARD(MPI_Comm_free, 0);
 FORWARD(MPI_Comm_rank, 0);
 FORWARD(MPI_Comm_size, 0);
+FORWARD(MPI_Comm_split, 1);
 FORWARD(MPI_Finalize, 0);
 FORWARD(MPI_Finalized, 0);
 FORWARD(MPI_Gather, 1);
