@@ -9,7 +9,7 @@
 
 namespace skewbench::bench_comm {
 
-/// What a reference needs to encode one worker's vector.
+/// The inputs with which a reference encodes one worker's vector.
 struct CodecInput {
   const Parameters& parameters;
   const std::vector<float>& x;

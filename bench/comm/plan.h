@@ -8,7 +8,7 @@
 
 namespace skewbench::bench_comm {
 
-/// What the user has chosen. An empty list leaves that axis as in the default run.
+/// The user's choices. An empty list leaves that axis as in the default run.
 struct Selection {
   std::vector<std::string> operations{}, topologies{}, transports{}, memory = {"host"};
   std::vector<int> workers{}, ranks{};
