@@ -98,6 +98,7 @@ const std::map<std::string, CodecReference> kCodecReferences = {
     {"none", none_reference},
     {"bf16", rounding_reference<low_precision::NumberType::bf16>},
     {"int8", rounding_reference<low_precision::NumberType::int8>},
+    {"int4", rounding_reference<low_precision::NumberType::int4>},
     {"qsgd", qsgd_reference},
     {"ternary", ternary_reference},
     {"sign", sign_reference},

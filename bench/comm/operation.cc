@@ -202,7 +202,7 @@ class ExchangeOperation : public Operation {
   std::vector<int> channels_;  // [slot]
 };
 
-/// Base class for bf16 and int8. Elements share scales, so the period is the whole vector.
+/// Base class for bf16, int8 and int4. Elements share scales, so the period is the whole vector.
 class EncodedOperation : public PeriodicOperation {
  protected:
   explicit EncodedOperation(CaseFixture& fixture)
@@ -211,19 +211,31 @@ class EncodedOperation : public PeriodicOperation {
   const low_precision::Encoding encoding_;
 };
 
+/// As in D-PSGD, it sends differences unless the graph changes.
 class EncodedGossipOperation : public EncodedOperation {
  public:
   explicit EncodedGossipOperation(CaseFixture& fixture)
       : EncodedOperation(fixture), gossip_(fixture.exchange, fixture.count) {
-    gossip_.encode_as(encoding_);
+    if (fixture.topology.period > 1) {
+      gossip_.encode_as(encoding_);
+      return;
+    }
+    gossip_.encode_differences_as(encoding_, /*initial=*/nullptr);
+    differences_.emplace(fixture.topology, encoding_);
   }
   void run(int64_t round, int slot) override { gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}); }
+  /// A worker's estimate and correction are read and written.
+  int64_t touched_bytes() const override {
+    return PeriodicOperation::touched_bytes() + (differences_ ? 4 * fixture_.local_bytes() : 0);
+  }
 
  private:
   Vectors reference(int64_t round, const Vectors& x) override {
+    if (differences_) return differences_->step(x);
     return gossip::encoded_gossip_ref<float>(fixture_.topology, round, encoding_, x);
   }
   gossip::Gossip<float> gossip_;
+  std::optional<gossip::DifferenceGossipReference> differences_;
 };
 
 class EncodedRelaySumOperation : public EncodedOperation {
@@ -335,7 +347,7 @@ const std::vector<OperationEntry>& operation_table() {
        .transports = {"auto", "neighbours"},
        .is_in_default_run = true},
       {.name = "relay_sum",
-       .description = "Average delayed values on a tree; also with :bf16 or :int8",
+       .description = "Average delayed values on a tree; also :bf16, :int8 or :int4",
        .make = make<RelaySumOperation>,
        .make_low_precision = make<EncodedRelaySumOperation>,
        .graphs = Graphs::trees,
@@ -397,6 +409,8 @@ void require_compatible(const Case& each, const topology::Topology& topology) {
           each.codec().canonical_name());
   REQUIRE(entry.graphs != Graphs::complete || each.topology == "complete",
           "an all-reduce runs on the topology complete, not {}", each.topology);
+  REQUIRE(!each.has_codec() || !each.codec().needs_differences() || topology.period == 1,
+          "{} sends differences, so it needs fixed neighbours, but they change on {}", each.operation, topology.name);
   if (entry.graphs == Graphs::weighted) topology.mixing(0);
   if (entry.graphs == Graphs::trees) relaysum::require_trees(topology);
   const bool is_compressed = each.has_codec() && !each.codec().is_low_precision();

@@ -96,7 +96,7 @@ struct OperationEntry {
 
   // The implementations. Only the first is required.
   MakeOperation make;
-  MakeOperation make_low_precision = nullptr;  ///< for NAME:bf16 and NAME:int8
+  MakeOperation make_low_precision = nullptr;  ///< for NAME:bf16, NAME:int8 and NAME:int4
   MakeOperation make_compressed = nullptr;     ///< for NAME:CODEC with any other codec; it needs a single lane
   Baseline baseline{};
 
@@ -113,6 +113,7 @@ struct OperationEntry {
 
   /// Returns null if the operation does not take the codec.
   MakeOperation with_codec(const codec::Choice& choice) const {
+    if (graphs == Graphs::complete && choice.needs_differences()) return nullptr;
     return choice.is_low_precision() ? make_low_precision : make_compressed;
   }
 };

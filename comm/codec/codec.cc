@@ -13,7 +13,7 @@ namespace {
 constexpr int64_t kHeaderWords = sizeof(Header) / 4;
 constexpr int64_t kBlockElements = 4096;  // a multiple of the 32 or 256 coordinates that kernels decode together
 
-/// The scale blocks of bf16 and int8 ignore tensor boundaries, so these codecs get all parameters as one tensor.
+/// The blocks of bf16, int8 and int4 ignore tensor boundaries, so these codecs get all parameters as one tensor.
 std::vector<skewbench::Tensor> tensors_for(const Choice& choice, const Layout& layout, int64_t exchanged) {
   if (!choice.is_low_precision()) return layout.tensors();
   std::vector<skewbench::Tensor> joined = {

@@ -4,7 +4,7 @@
 // Running statistics are sent uncompressed, because they are not sums and an error could make a variance negative.
 // Layout and codec determine the length. The headers in kernels/quantize specify each format.
 //
-// bf16 and int8 treat all parameters as one tensor, so they read and write the zeros in its gaps.
+// bf16, int8 and int4 treat all parameters as one tensor, so they read and write the zeros in its gaps.
 // Doubles are rounded to float before encoding, except by the codec `none`. Host and device produce the same bytes.
 // On a device, each launch covers all tensors, and only propose() synchronises.
 // comm/compressed sends the messages and implements error feedback.

@@ -20,7 +20,7 @@ Layout example() {
   return layout;
 }
 
-/// Normals where the layout has tensors; NaN in the gaps, which only bf16 and int8 read.
+/// Normals where the layout has tensors; NaN in the gaps, which only bf16, int8 and int4 read.
 template <class T>
 AlignedVector<T> values(const Layout& layout, uint32_t stream) {
   const AlignedVector<T> normals = test_arrays::normals<T>(layout.size(), stream);
@@ -65,6 +65,7 @@ const Length kLengths[] = {
     {"none", 1100 + 17 + 1},
     {"bf16", 1152 / 2},  // with the gaps
     {"int8", 1152 / 4 + 5},
+    {"int4", 1152 / 8 + 5},
     {"qsgd", (3 + 1 + 1) + 4 * (35 + 1 + 1)},  // buckets of 512; 7 levels and a sign are 4 bits
     {"qsgd:levels=1,bucket=128", (9 + 1 + 1) + 2 * (35 + 1 + 1)},
     {"qsgd:levels=8,norm=two,estimate=contractive", (3 + 1 + 1) + 5 * (35 + 1 + 1)},
@@ -171,7 +172,7 @@ TEST(Codec, SeesDoublesRoundedToFloat) { expect_references<double>(); }
 
 TEST(Codec, LowPrecisionRoundsTheFlatVector) {
   const Layout layout = example();
-  for (const char* name : {"bf16", "int8"}) {
+  for (const char* name : {"bf16", "int8", "int4"}) {
     Coded<float> coded(name, layout, layout.size());
     AlignedVector<float> want = coded.x[1], got(want.size());
     low_precision::round_ref({Choice(name).number_type(), layout.size(), layout.statistics_begin()}, want.data());

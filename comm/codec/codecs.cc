@@ -228,6 +228,9 @@ const std::vector<CodecEntry>& table() {
         {{"int8", "Rounding to 8 bits, with a scale for every 256 values; for the same algorithms as bf16", {}},
          make<LowPrecisionCodec<NumberType::int8>>,
          NumberType::int8},
+        {{"int4", "Like int8 with 4 bits; for algorithms that send differences, such as D-PSGD and RelaySGD", {}},
+         make<LowPrecisionCodec<NumberType::int4>>,
+         NumberType::int4},
         {{"qsgd",
           "Stochastic quantisation relative to each bucket's norm (Alistarh et al., 2017)",
           {{"levels", "7", "1 ..", "Number of positive levels; 2^q - 1 levels take q + 1 bits"},
@@ -279,6 +282,8 @@ Choice::Choice(std::string_view text) {
   }
   fail_unknown("codec", name, known);
 }
+
+bool Choice::needs_differences() const { return number_type_ == NumberType::int4; }
 
 std::string Choice::warning() const {
   if (is_contractive_) return "";

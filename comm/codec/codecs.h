@@ -82,9 +82,11 @@ class Choice {
   const std::string& canonical_name() const { return parameters_.canonical_name(); }
   const Parameters& parameters() const { return parameters_; }
   bool is_none() const { return !make_; }
-  /// Whether it is bf16 or int8. Gossip, RelaySum and all-reduce support these two themselves, without error feedback.
+  /// Whether it is bf16, int8 or int4. Gossip, RelaySum and all-reduce apply these themselves, without error feedback.
   bool is_low_precision() const { return number_type_.has_value(); }
   low_precision::NumberType number_type() const { return number_type_.value(); }  ///< requires is_low_precision()
+  /// Whether it is too coarse for anything but the difference from a value that the receiver already has.
+  bool needs_differences() const;
   /// See TensorCodec::is_contractive(). True for `none`.
   bool is_contractive() const { return is_contractive_; }
   /// Whether to use error feedback (comm/compressed). It is the default for contractive codecs.

@@ -21,9 +21,32 @@ Gossip<T>::Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topol
 template <class T>
 void Gossip<T>::encode_as(const low_precision::Encoding& encoding) {
   REQUIRE(encoding.count() == count_, "gossip of {} elements cannot encode {}", count_, encoding.count());
-  REQUIRE(!exchange_.loses_messages(), "gossip in bf16 or int8 does not tolerate message loss");
+  REQUIRE(!exchange_.loses_messages(), "encoded gossip does not tolerate message loss");
   const int lanes = exchange_.topology().lanes;
   for (int lane = 0; lane < lanes; ++lane) encodings_.push_back(encoding.strided(lane, lanes));
+}
+
+template <class T>
+void Gossip<T>::encode_differences_as(const low_precision::Encoding& encoding, const T* initial) {
+  const topology::Topology& topology = exchange_.topology();
+  REQUIRE(topology.period == 1, "gossip of differences needs fixed neighbours, but they change on {}", topology.name);
+  REQUIRE(!is_absent_, "gossip of differences needs all workers in every round");
+  encode_as(encoding);
+  StateTable& state = exchange_.state();
+  for (int lane = 0; lane < topology.lanes; ++lane) {
+    const auto declare = [&](const char* name) {
+      return state.declare_worker(fmt::format("gossip.{}.lane{}", name, lane), scalar_type<T>(),
+                                  encodings_[lane].count());
+    };
+    differences_.push_back({declare("estimate"), declare("correction")});
+    if (!initial) continue;
+    const mix::Input<T> strided{initial + lane, topology.lanes, 1};
+    for (int i = state.first(); i < state.last(); ++i) {
+      T* const estimate = state.worker<T>(differences_[lane].estimate, i).data();
+      mix::mix<T>(exchange_.memory(), {&strided, 1}, encodings_[lane].rounded(), estimate, 1);
+    }
+  }
+  tile_.at_least(std::min(count_, low_precision::tile_length(exchange_.memory().on_device())));
 }
 
 template <class T>
@@ -89,6 +112,26 @@ Buffer<uint32_t>& Gossip<T>::encoded(int vector, int lane, int worker) {
   return encoded_[at(vector, lane) * exchange_.placement().local() + (worker - exchange_.placement().first())];
 }
 
+/// Writes q_i and updates hat_i. The estimate of running statistics stays zero, so they are sent as they are.
+template <class T>
+void Gossip<T>::encode_difference(int lane, int i) {
+  const Memory memory = exchange_.memory();
+  const int lanes = exchange_.topology().lanes;
+  const T* const x = vectors_[0].source(i) + lane;
+  T* const estimate = exchange_.state().template worker<T>(differences_[lane].estimate, i).data();
+  uint32_t* words = encoded(0, lane, i).data();
+  for (int64_t at = 0; at < encodings_[lane].count(); at += tile_.size()) {
+    const low_precision::Encoding tile = encodings_[lane].part(at, at + tile_.size());
+    const mix::Input<T> difference[] = {{x + at * lanes, lanes, 1}, {estimate + at, 1, -1}};
+    mix::mix<T>(memory, difference, tile.count(), tile_.data(), 1);
+    device::run(memory, low_precision::BasicEncode<T>{tile, tile_.data(), words});
+    const low_precision::WeightedMessage<T> sent{words, 1};
+    device::run(memory, low_precision::BasicDecodeSum<T>{
+                            tile.part(0, tile.rounded()), {&sent, 1}, estimate + at, estimate + at});
+    words += tile.words();
+  }
+}
+
 /// The sources of workers without remote receivers are ready only at end().
 template <class T>
 void Gossip<T>::encode_vectors(bool with_remote_receivers) {
@@ -97,9 +140,13 @@ void Gossip<T>::encode_vectors(bool with_remote_receivers) {
   for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i) {
     if (exchange_.crosses(phase_, i) != with_remote_receivers) continue;
     for (int v = 0; v < std::ssize(vectors_); ++v)
-      for (int lane = 0; lane < lanes; ++lane)
-        device::run(exchange_.memory(), low_precision::BasicEncode<T>{encodings_[lane], vectors_[v].source(i) + lane,
-                                                                      encoded(v, lane, i).data(), lanes});
+      for (int lane = 0; lane < lanes; ++lane) {
+        if (differences_.empty())
+          device::run(exchange_.memory(), low_precision::BasicEncode<T>{encodings_[lane], vectors_[v].source(i) + lane,
+                                                                        encoded(v, lane, i).data(), lanes});
+        else
+          encode_difference(lane, i);
+      }
   }
 }
 
@@ -121,6 +168,8 @@ void Gossip<T>::post(int channel, int lane, int from, exchange::Slice message) {
 
 template <class T>
 void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number) {
+  REQUIRE(differences_.empty() || vectors.size() == 1, "gossip of differences takes one vector, not {}",
+          vectors.size());
   phase_ = phase;
   vectors_ = std::move(vectors);
   number_ = std::move(number);
@@ -214,9 +263,9 @@ void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
   sums_.flush();
 }
 
-/// The only negative term comes last, so a running variance stays non-negative.
+/// Returns the terms of sum_j w_ij q_j - q_i. The only negative one comes last, so a running variance stays non-negative.
 template <class T>
-void Gossip<T>::mix_encoded(int vector, int lane, int i) {
+std::vector<low_precision::WeightedMessage<T>> Gossip<T>::weighted_messages(int vector, int lane, int i) {
   const topology::MixingRow& weights = row(lane, i);
   std::vector<low_precision::WeightedMessage<T>> messages;
   double own = -1;
@@ -229,6 +278,34 @@ void Gossip<T>::mix_encoded(int vector, int lane, int i) {
     messages.push_back({message.as<uint32_t>(), static_cast<T>(weights.weight[k])});
   }
   messages.push_back({encoded(vector, lane, i).data(), static_cast<T>(own)});
+  return messages;
+}
+
+/// Updates s_i, and adds it to x_i. The correction of running statistics starts from zero in each round.
+template <class T>
+void Gossip<T>::mix_differences(int lane, int i) {
+  const Memory memory = exchange_.memory();
+  const int lanes = exchange_.topology().lanes;
+  const low_precision::Encoding& encoding = encodings_[lane];
+  const T* const x = vectors_[0].source(i) + lane;
+  T* const mixed = vectors_[0].destination(i) + lane;
+  T* const correction = exchange_.state().template worker<T>(differences_[lane].correction, i).data();
+  if (const int64_t statistics = encoding.count() - encoding.rounded(); statistics > 0)
+    memory.zero(correction + encoding.rounded(), statistics * int64_t{sizeof(T)});
+  auto messages = weighted_messages(0, lane, i);
+  for (int64_t at = 0; at < encoding.count(); at += tile_.size()) {
+    const low_precision::Encoding tile = encoding.part(at, at + tile_.size());
+    device::run(memory, low_precision::BasicDecodeSum<T>{tile, messages, correction + at, correction + at});
+    const mix::Input<T> corrected[] = {{x + at * lanes, lanes, 1}, {correction + at, 1, 1}};
+    mix::mix<T>(memory, corrected, tile.count(), mixed + at * lanes, lanes);
+    for (low_precision::WeightedMessage<T>& message : messages) message.words += tile.words();
+  }
+}
+
+template <class T>
+void Gossip<T>::mix_encoded(int vector, int lane, int i) {
+  if (!differences_.empty()) return mix_differences(lane, i);
+  const auto messages = weighted_messages(vector, lane, i);
   const auto& [source, destination] = vectors_[vector];
   device::run(exchange_.memory(), low_precision::BasicDecodeSum<T>{encodings_[lane], messages, source(i) + lane,
                                                                    destination(i) + lane, exchange_.topology().lanes});

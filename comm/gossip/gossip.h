@@ -18,7 +18,14 @@
 //
 // With bf16 or int8, workers send q_j = Q(x_j), and x_i <- x_i + sum_j w_ij q_j - q_i (Carli et al., "Average consensus
 // on networks with transmission noise or quantization", ECC 2007). Subtracting q_i preserves the mean, and with it all
-// updates that are smaller than the rounding error.
+// updates that are smaller than the rounding error. But mixing stops once neighbours round to equal values.
+//
+// On a fixed graph, workers can send differences instead. Their rounding error shrinks as the values settle:
+//
+//   q_i = Q(x_i - hat_i);   hat_i += q_i;   s_i += sum_j w_ij q_j - q_i;   x_i <- x_i + s_i
+//
+// This is CHOCO-Gossip with a step size of 1 (Koloskova et al., ICML 2019). The correction s_i = sum_j w_ij hat_j - hat_i
+// is one vector, because the rounding errors of two large terms would make the mean drift.
 #pragma once
 
 #include <functional>
@@ -57,6 +64,11 @@ class Gossip {
   /// Throws if the exchange loses messages.
   void encode_as(const low_precision::Encoding& encoding);
 
+  /// Like encode_as(), but sends differences. Declares two vectors per worker in the exchange's state.
+  /// The estimates start at `initial` [count], which must be the same on all ranks, or at zero if it is null.
+  /// Throws if the graph changes or workers may be absent. A round then takes a single vector.
+  void encode_differences_as(const low_precision::Encoding& encoding, const T* initial);
+
   /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are
   /// in flight. The phase defaults to the exchange's round count.
   void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors,
@@ -81,9 +93,12 @@ class Gossip {
   void mix_vectors(int64_t begin, int64_t end);
   void mix_numbers();
   Buffer<uint32_t>& encoded(int vector, int lane, int worker);
+  void encode_difference(int lane, int worker);
   void encode_vectors(bool with_remote_receivers);
   void post_encoded();
+  std::vector<low_precision::WeightedMessage<T>> weighted_messages(int vector, int lane, int worker);
   void mix_encoded(int vector, int lane, int worker);
+  void mix_differences(int lane, int worker);
   void await_and_mix();
   void await_and_mix_encoded();
 
@@ -103,6 +118,12 @@ class Gossip {
 
   std::vector<low_precision::Encoding> encodings_;  // [lane]; empty without encode_as()
   std::vector<Buffer<uint32_t>> encoded_;           // [vector][lane][local worker]
+
+  struct DifferenceState {
+    int estimate, correction;  // the state handles of hat_i and s_i
+  };
+  std::vector<DifferenceState> differences_;  // [lane]; empty without encode_differences_as()
+  Buffer<T> tile_{exchange_.memory()};        // a part of x_i - hat_i
 };
 
 /// The same round for all workers in one process: x[i] -> mixed[i], each of `count` elements.
@@ -115,5 +136,22 @@ void gossip_ref(const topology::Topology& topology, int64_t phase, const std::ve
 template <class T>
 std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topology, int64_t phase,
                                                const low_precision::Encoding& encoding, std::vector<std::vector<T>> x);
+
+/// The same after encode_differences_as().
+class DifferenceGossipReference {
+ public:
+  using Vectors = std::vector<std::vector<float>>;
+
+  /// `initial` may be empty, for zeros.
+  DifferenceGossipReference(const topology::Topology& topology, const low_precision::Encoding& encoding,
+                            std::vector<float> initial = {});
+  /// Returns the mixed vectors of the next round.
+  Vectors step(Vectors x);
+
+ private:
+  topology::Topology topology_;
+  low_precision::Encoding encoding_;
+  Vectors estimates_, corrections_;
+};
 
 }  // namespace skewbench::gossip

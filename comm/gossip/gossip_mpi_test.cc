@@ -177,4 +177,47 @@ TEST(EncodedGossip, MatchesTheReferenceBitwiseAndPreservesTheMean) {
     }
 }
 
+using low_precision::NumberType;
+
+TEST(DifferenceGossip, MatchesTheReferenceBitwise) {
+  const int64_t count = 2 * low_precision::tile_length(/*on_device=*/false) + 1;  // two lanes differ in their tiles
+  const auto initial = random_vector<float>(999, 0, count);
+  for (const NumberType type : {NumberType::bf16, NumberType::int8, NumberType::int4})
+    for (const exchange::TestTopology example :
+         {exchange::TestTopology{"exponential", 8}, {"double_binary_trees", 9}}) {
+      const low_precision::Encoding encoding(type, count, /*rounded=*/count - 300);
+      exchange::TestWorld world(example, type == NumberType::int4 ? "neighbours" : "auto");
+      Gossip<float> gossip(world.exchange, count);
+      gossip.encode_differences_as(encoding, initial.data());
+      DifferenceGossipReference reference(world.topology, encoding, initial);
+      for (int64_t step = 0; step < 3; ++step) {
+        const auto x = random_vectors<float>(example.workers, step, count);
+        auto source = std::vector(x.size(), std::vector<float>(count, NAN)), got = source;
+        gossip.average([&](int i) { source[i] = x[i]; }, {{by_worker(source), by_worker(got)}});
+        expect_local_bits(world.placement, got, reference.step(x), example.name);
+      }
+    }
+}
+
+TEST(DifferenceGossip, ReachesTheMeanInInt4WhereRoundedGossipStallsInInt8) {
+  constexpr int kWorkers = 8, kCount = 64;
+  const topology::Topology ring = topology::make_topology("ring", kWorkers);
+  auto rounded = random_vectors<float>(kWorkers, 0, kCount), with_differences = rounded;
+  std::vector<float> mean(kCount);
+  for (const std::vector<float>& x : rounded)
+    for (int e = 0; e < kCount; ++e) mean[e] += x[e] / kWorkers;
+  DifferenceGossipReference reference(ring, {NumberType::int4, kCount, kCount});
+  for (int step = 0; step < 200; ++step) {
+    with_differences = reference.step(with_differences);
+    rounded = encoded_gossip_ref(ring, step, {NumberType::int8, kCount, kCount}, rounded);
+  }
+  const auto is_near_mean = [&](std::span<const float> x, double tolerance) {
+    return compare(x, std::span<const float>(mean), tolerance, 0).ok;
+  };
+  for (int i = 0; i < kWorkers; ++i) {
+    EXPECT_TRUE(is_near_mean(with_differences[i], 5e-5)) << i;
+    EXPECT_FALSE(is_near_mean(rounded[i], 1e-3)) << i;
+  }
+}
+
 }  // namespace skewbench::gossip::gossip_mpi_test

@@ -34,10 +34,10 @@ void gossip_ref(const topology::Topology& topology, int64_t step, const std::vec
   }
 }
 
+/// Rounds `sent` in place, and adds sum_j w_ij sent_j - sent_i to each x_i.
 template <class T>
-std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topology, int64_t phase,
-                                               const low_precision::Encoding& encoding, std::vector<std::vector<T>> x) {
-  std::vector<std::vector<T>> sent = x;
+static void round_and_add(const topology::Topology& topology, int64_t phase, const low_precision::Encoding& encoding,
+                          std::vector<std::vector<T>>& sent, std::vector<std::vector<T>>& x) {
   for (int lane = 0; lane < topology.lanes; ++lane) {
     for (std::vector<T>& vector : sent)
       round_ref(encoding.strided(lane, topology.lanes), vector.data() + lane, topology.lanes);
@@ -56,6 +56,35 @@ std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topolog
       }
       add(i, own);
     }
+  }
+}
+
+template <class T>
+std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topology, int64_t phase,
+                                               const low_precision::Encoding& encoding, std::vector<std::vector<T>> x) {
+  std::vector<std::vector<T>> sent = x;
+  round_and_add(topology, phase, encoding, sent, x);
+  return x;
+}
+
+DifferenceGossipReference::DifferenceGossipReference(const topology::Topology& topology,
+                                                     const low_precision::Encoding& encoding,
+                                                     std::vector<float> initial)
+    : topology_(topology), encoding_(encoding), corrections_(topology.workers, std::vector<float>(encoding.count())) {
+  initial.resize(encoding.rounded());
+  estimates_.assign(topology.workers, initial);
+}
+
+auto DifferenceGossipReference::step(Vectors x) -> Vectors {
+  Vectors sent = x;
+  for (int i = 0; i < topology_.workers; ++i) {
+    for (int64_t e = 0; e < encoding_.rounded(); ++e) sent[i][e] -= estimates_[i][e];
+    for (int64_t e = encoding_.rounded(); e < encoding_.count(); ++e) corrections_[i][e] = 0;
+  }
+  round_and_add(topology_, /*phase=*/0, encoding_, sent, corrections_);
+  for (int i = 0; i < topology_.workers; ++i) {
+    for (int64_t e = 0; e < encoding_.rounded(); ++e) estimates_[i][e] += sent[i][e];
+    for (int64_t e = 0; e < encoding_.count(); ++e) x[i][e] += corrections_[i][e];
   }
   return x;
 }

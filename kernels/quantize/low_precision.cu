@@ -1,4 +1,4 @@
-// bf16 and int8 messages.
+// bf16, int8 and int4 messages.
 //
 // v1 warp_per_block  A warp handles a block of 256 elements. Each thread keeps eight of them in registers, 32 apart,
 //                    so accesses coalesce at any alignment. The encoder finds the scale with shuffles, and reads x
@@ -28,13 +28,29 @@ __device__ void for_own_elements(int length, Visit visit) {
   }
 }
 
-__device__ Int8Scale warp_scale(const float (&x)[kPerThread]) {
+__device__ BlockScale warp_scale(NumberType type, const float (&x)[kPerThread]) {
   int32_t largest = 0;
 #pragma unroll
   for (int k = 0; k < kPerThread; ++k) largest = max(largest, magnitude_order(x[k]));
 #pragma unroll
   for (int mask = kWarp / 2; mask > 0; mask /= 2) largest = max(largest, __shfl_xor_sync(0xffffffffu, largest, mask));
-  return int8_scale(largest);
+  return block_scale(type, largest);
+}
+
+__device__ void encode_integers(const Encoding::Block& block, const float (&x)[kPerThread], uint32_t* words) {
+  const BlockScale scale = warp_scale(block.type, x);
+  if (threadIdx.x % kWarp == 0) words[0] = scale.word;
+  uint8_t* const bytes = reinterpret_cast<uint8_t*>(words + 1);
+  const auto code = [&](int k) { return scale.inverse == 0 ? 0 : to_int8(x[k], scale.inverse); };
+  if (block.type == NumberType::int8) {
+    for_own_elements((block.length + 3) / 4 * 4, [&](int k, int i) { bytes[i] = code(k); });
+    return;
+  }
+  const int padded_length = (block.length + 7) / 8 * 8;
+  for_own_elements(kScaleBlock, [&](int k, int i) {  // all threads take part in the shuffle
+    const uint32_t next = __shfl_xor_sync(0xffffffffu, code(k), 1);
+    if (i % 2 == 0 && i < padded_length) bytes[i / 2] = pack_int4(code(k), next);
+  });
 }
 
 __global__ void low_precision_encode_kernel(const __grid_constant__ Encode a) {
@@ -43,12 +59,8 @@ __global__ void low_precision_encode_kernel(const __grid_constant__ Encode a) {
   float x[kPerThread] = {};  // the zeros become the padding
   for_own_elements(block.length, [&](int k, int i) { x[k] = a.x[(block.begin + i) * a.stride]; });
   uint32_t* const words = a.message + block.word;
-  if (block.type == NumberType::int8) {
-    const Int8Scale scale = warp_scale(x);
-    if (threadIdx.x % kWarp == 0) words[0] = scale.word;
-    uint8_t* const codes = reinterpret_cast<uint8_t*>(words + 1);
-    for_own_elements((block.length + 3) / 4 * 4,
-                     [&](int k, int i) { codes[i] = scale.inverse == 0 ? 0 : to_int8(x[k], scale.inverse); });
+  if (block.type == NumberType::int8 || block.type == NumberType::int4) {
+    encode_integers(block, x, words);
   } else if (block.type == NumberType::bf16) {
     uint16_t* const codes = reinterpret_cast<uint16_t*>(words);
     for_own_elements((block.length + 1) / 2 * 2, [&](int k, int i) { codes[i] = to_bf16(x[k]); });
@@ -84,6 +96,9 @@ __global__ void low_precision_sum_kernel(const __grid_constant__ PartialSum a) {
     if (block.type == NumberType::int8) {
       const float scale = __uint_as_float(words[0]);
       add([&](int i) { return reinterpret_cast<const int8_t*>(words + 1)[i] * scale; });
+    } else if (block.type == NumberType::int4) {
+      const float scale = __uint_as_float(words[0]);
+      add([&](unsigned i) { return from_int4(words[1 + i / 8] >> (i % 8 * 4)) * scale; });
     } else if (block.type == NumberType::bf16) {
       add([&](int i) { return from_bf16(reinterpret_cast<const uint16_t*>(words)[i]); });
     } else {

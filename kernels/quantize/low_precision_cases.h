@@ -1,4 +1,4 @@
-// Compares the host or CUDA versions of bf16 and int8 with the reference, bit for bit. Included by tests only.
+// Compares the host or CUDA versions with the reference, bit for bit. Included by tests only.
 #pragma once
 
 #include <cfloat>
@@ -56,7 +56,7 @@ inline void expect_reference(Memory memory, const Encoding& encoding, const Alig
 }
 
 inline void expect_reference_in_all_cases(Memory memory) {
-  for (const NumberType type : {NumberType::bf16, NumberType::int8}) {
+  for (const NumberType type : {NumberType::bf16, NumberType::int8, NumberType::int4}) {
     for (const Encoding& encoding : std::vector<Encoding>{{type, 1, 1},
                                                           {type, 255, 255},
                                                           {type, 256, 256},
@@ -76,6 +76,7 @@ inline void expect_reference_in_all_cases(Memory memory) {
       expect_reference(memory, {type, 300, 300}, x, 1, 1);
     }
     expect_reference(memory, {type, 6, 6}, {127, 0.5, 1.5, -2.5, 0x1.01p0, 0x1.03p0}, 1, 1);  // ties
+    expect_reference(memory, {type, 4, 4}, {-7, 0.5, 1.5, -2.5}, 1, 1);
   }
 }
 

@@ -39,20 +39,35 @@ void encode_bf16(const float* x, Length length, uint32_t* words) {
   for (int i = 0; i < int{length}; ++i) codes[i] = static_cast<uint16_t>(to_bf16(x[i]));
 }
 
+/// Writes a byte for each element, and returns the word of the scale.
 template <class Length>
-void encode_int8(const float* x, Length length, uint32_t* words) {
+uint32_t round_to_integers(NumberType type, const float* x, Length length, uint8_t* codes) {
   int32_t largest = 0;
   for (int i = 0; i < length; ++i) largest = std::max(largest, magnitude_order(x[i]));
-  const Int8Scale scale = int8_scale(largest);
-  words[0] = scale.word;
-  words[1 + (length - 1) / 4] = 0;  // padding
-  uint8_t* const codes = reinterpret_cast<uint8_t*>(words + 1);
+  const BlockScale scale = block_scale(type, largest);
   if (scale.inverse == 0) {
     std::fill_n(codes, int{length}, 0);
-    return;
+    return scale.word;
   }
 #pragma omp simd
   for (int i = 0; i < int{length}; ++i) codes[i] = static_cast<uint8_t>(to_int8(x[i], scale.inverse));
+  return scale.word;
+}
+
+template <class Length>
+void encode_int8(const float* x, Length length, uint32_t* words) {
+  words[1 + (length - 1) / 4] = 0;  // padding
+  words[0] = round_to_integers(NumberType::int8, x, length, reinterpret_cast<uint8_t*>(words + 1));
+}
+
+template <class Length>
+void encode_int4(const float* x, Length length, uint32_t* words) {
+  alignas(64) uint8_t codes[kScaleBlock];
+  const int padded_length = (length + 7) / 8 * 8;
+  std::fill(codes + length, codes + padded_length, 0);
+  words[0] = round_to_integers(NumberType::int4, x, length, codes);
+  uint8_t* const pairs = reinterpret_cast<uint8_t*>(words + 1);
+  for (int i = 0; i < padded_length / 2; ++i) pairs[i] = pack_int4(codes[2 * i], codes[2 * i + 1]);
 }
 
 template <class Length>
@@ -62,10 +77,23 @@ void process_block(const Encode& a, const Encoding::Block& block, Length length)
   uint32_t* const words = a.message + block.word;
   if (block.type == NumberType::int8)
     encode_int8(x, length, words);
+  else if (block.type == NumberType::int4)
+    encode_int4(x, length, words);
   else if (block.type == NumberType::bf16)
     encode_bf16(x, length, words);
   else
     std::memcpy(words, x, sizeof(float) * length);
+}
+
+/// Gives each code a byte of its own. Returns `codes`.
+template <class Length>
+const int8_t* unpack_int4(const uint32_t* words, Length length, int8_t* __restrict codes) {
+  const uint8_t* const pairs = reinterpret_cast<const uint8_t*>(words);
+  for (int i = 0; i < (length + 1) / 2; ++i) {
+    codes[2 * i] = from_int4(pairs[i]);
+    codes[2 * i + 1] = from_int4(pairs[i] >> 4);
+  }
+  return codes;
 }
 
 /// out = base + weight * the decoded block. `out` may equal `base`.
@@ -75,9 +103,12 @@ void add_decoded(NumberType type, const uint32_t* words, float weight, Length le
 #pragma omp simd
     for (int i = 0; i < int{length}; ++i) out[i] = std::fma(weight, decoded(i), base[i]);
   };
-  if (type == NumberType::int8) {
+  if (type == NumberType::int8 || type == NumberType::int4) {
+    alignas(64) int8_t unpacked[kScaleBlock];
+    const int8_t* const codes = type == NumberType::int4 ? unpack_int4(words + 1, length, unpacked)
+                                                         : reinterpret_cast<const int8_t*>(words + 1);
     const float scale = std::bit_cast<float>(words[0]);
-    add([=](int i) { return reinterpret_cast<const int8_t*>(words + 1)[i] * scale; });
+    add([=](int i) { return codes[i] * scale; });
   } else if (type == NumberType::bf16) {
     add([=](int i) { return from_bf16(reinterpret_cast<const Bf16Code*>(words)[i]); });
   } else {
@@ -115,7 +146,7 @@ void process_blocks(const Arguments& a) {
 
 Encoding::Encoding(NumberType type, int64_t count, int64_t rounded, int64_t slice)
     : type_(type), count_(count), rounded_(rounded), slice_(slice) {
-  REQUIRE(type != NumberType::float32, "a low-precision message needs bf16 or int8, not float32");
+  REQUIRE(type != NumberType::float32, "a low-precision message needs bf16, int8 or int4, not float32");
   REQUIRE(0 <= rounded && rounded <= count && count <= kMaxCount,
           "cannot round {} of {} elements; a message has at most {}", rounded, count, kMaxCount);
   REQUIRE(slice > 0 && slice % 16 == 0 && slice <= kMaxCount,
@@ -123,10 +154,12 @@ Encoding::Encoding(NumberType type, int64_t count, int64_t rounded, int64_t slic
   blocks_per_slice_ = static_cast<uint32_t>(ceil_div(slice, kScaleBlock));
   rounded_blocks_ = static_cast<uint32_t>(rounded / slice * blocks_per_slice_ + ceil_div(rounded % slice, kScaleBlock));
   blocks_ = rounded_blocks_ + static_cast<uint32_t>(ceil_div(count - rounded, kScaleBlock));
-  rounded_words_ = type == NumberType::bf16 ? ceil_div(rounded, 2) : ceil_div(rounded, 4) + rounded_blocks_;
+  rounded_words_ = ceil_div(rounded * bits_per_code(type), 32) + (type == NumberType::bf16 ? 0 : rounded_blocks_);
 }
 
 Encoding Encoding::part(int64_t begin, int64_t end) const {
+  begin = std::min(begin, count_);
+  end = std::min(end, count_);
   return {type_, end - begin, std::clamp(rounded_, begin, end) - begin, slice_};
 }
 

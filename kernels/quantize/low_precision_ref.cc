@@ -24,17 +24,26 @@ void append_bf16(const std::vector<float>& block, std::vector<uint32_t>& words) 
   }
 }
 
-void append_int8(const std::vector<float>& block, std::vector<uint32_t>& words) {
+struct IntegerFormat {
+  int max_code, bits, per_word;
+};
+
+IntegerFormat integer_format(NumberType type) {
+  return type == NumberType::int8 ? IntegerFormat{127, 8, 4} : IntegerFormat{7, 4, 8};
+}
+
+void append_integers(NumberType type, const std::vector<float>& block, std::vector<uint32_t>& words) {
+  const auto [max_code, bits, per_word] = integer_format(type);
   float largest = 0;
   for (const float value : block) largest = std::max(largest, std::fabs(value));
-  float scale = largest < kSmallestMagnitude ? 0 : largest / 127;
+  float scale = largest < kSmallestMagnitude ? 0 : largest / max_code;
   for (const float value : block)
     if (!std::isfinite(value)) scale = NAN;
   words.push_back(std::bit_cast<uint32_t>(scale));
   for (std::size_t i = 0; i < block.size(); ++i) {
-    const long code = scale > 0 ? std::lrint(block[i] * (127 / largest)) : 0;
-    if (i % 4 == 0) words.push_back(0);
-    words.back() |= uint32_t{static_cast<uint8_t>(code)} << (i % 4 * 8);
+    const long code = scale > 0 ? std::lrint(block[i] * (max_code / largest)) : 0;
+    if (i % per_word == 0) words.push_back(0);
+    words.back() |= static_cast<uint32_t>(code < 0 ? code + (1 << bits) : code) << (i % per_word * bits);
   }
 }
 
@@ -47,9 +56,12 @@ std::vector<float> decode(const Encoding& encoding, const uint32_t* words) {
       words += ceil_div(length, 2);
     } else {
       const float scale = std::bit_cast<float>(words[0]);
-      for (int64_t i = 0; i < length; ++i)
-        values.push_back(static_cast<int8_t>(words[1 + i / 4] >> (i % 4 * 8)) * scale);
-      words += 1 + ceil_div(length, 4);
+      const auto [max_code, bits, per_word] = integer_format(encoding.type());
+      for (int64_t i = 0; i < length; ++i) {
+        const int code = (words[1 + i / per_word] >> (i % per_word * bits)) % (1 << bits);
+        values.push_back((code > max_code ? code - (1 << bits) : code) * scale);
+      }
+      words += 1 + ceil_div(length, per_word);
     }
   }
   for (; std::ssize(values) < encoding.count(); ++words) values.push_back(std::bit_cast<float>(*words));
@@ -68,7 +80,7 @@ void run_ref(const BasicEncode<T>& a) {
     if (a.encoding.type() == NumberType::bf16)
       append_bf16(block, words);
     else
-      append_int8(block, words);
+      append_integers(a.encoding.type(), block, words);
   }
   for (int64_t i = a.encoding.rounded(); i < a.encoding.count(); ++i) words.push_back(std::bit_cast<uint32_t>(x(i)));
   std::ranges::copy(words, a.message);

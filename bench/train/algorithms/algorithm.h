@@ -52,10 +52,11 @@ inline Parameter gossip_period() { return {"every", "1", "1 ..", "steps between 
 
 /// The effect of --codec on an algorithm's messages.
 enum class Codecs {
-  none,           ///< rejected
-  low_precision,  ///< only bf16 and int8, which the averaging schemes apply themselves
-  sums,           ///< each message is compressed; the error is discarded unless the codec has error feedback
-  differences,    ///< the error becomes part of the next message, so error feedback is built in
+  none,                 ///< rejected
+  low_precision,        ///< only bf16 and int8, which the averaging schemes apply themselves
+  rounded_differences,  ///< the same and int4, because the scheme rounds differences
+  sums,                 ///< each message is compressed; the error is discarded unless the codec has error feedback
+  differences,          ///< the error becomes part of the next message, so error feedback is built in
 };
 
 /// A parameter that the algorithm reads in every step, so that a controller such as skewscout can

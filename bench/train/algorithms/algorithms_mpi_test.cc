@@ -43,6 +43,11 @@ INSTANTIATE_TEST_SUITE_P(Algorithms, EveryAlgorithm, testing::ValuesIn(algorithm
 // Batch sizes may depend on the clock, and the formulas model only the time spent waiting for streams.
 constexpr const char* kStreams = "/lr=0.002/stream=uniform:8:40/sample-time=0/latency=0/bandwidth=1e15";
 
+bool rounds_in_scheme(const AlgorithmEntry& entry) {
+  return entry.codecs == Codecs::low_precision || entry.codecs == Codecs::rounded_differences ||
+         entry.name == "all_reduce_sgd";
+}
+
 TEST_P(EveryAlgorithm, MatchesItsFormula) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
   const auto formula = formulas::table().find(entry.name);
@@ -52,8 +57,7 @@ TEST_P(EveryAlgorithm, MatchesItsFormula) {
     for (const int workers : {3, 5, 7, 8}) {
       Problem changing(case_of(entry, algorithm, workers, "0.03/lr=0.05" + options + kSchedule), 0, {0.5, 2}, {1.5, 0});
       SCOPED_TRACE(changing.settings.case_string);
-      const bool rounds_in_scheme = entry.codecs == Codecs::low_precision || entry.uses_all_reduce;
-      if (rounds_in_scheme && changing.settings.hyper.codec.is_low_precision()) break;  // see the next two tests
+      if (rounds_in_scheme(entry) && changing.settings.hyper.codec.is_low_precision()) break;  // see the next two tests
       expect_equal(changing.run(20), changing.formula(formula->second, 20));
       Problem plain(case_of(entry, algorithm, workers, "0.03/lr=0.02/momentum=0.5" + options), 3);
       expect_equal(plain.run(20), plain.formula(formula->second, 20));
@@ -93,7 +97,7 @@ double largest_magnitude(const Matrix& m) {
 // so an algorithm that simply rounded its models would lose them.
 TEST_P(EveryAlgorithm, LowPrecisionKeepsSmallUpdates) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
-  if (entry.codecs != Codecs::low_precision && entry.name != "all_reduce_sgd") return;
+  if (!rounds_in_scheme(entry)) return;
   const exchange::Communicator alone(MPI_COMM_SELF);
   for (const std::string& algorithm : variations(entry))
     for (const std::string codec : {"bf16", "int8"}) {
@@ -114,7 +118,7 @@ TEST_P(EveryAlgorithm, LowPrecisionKeepsSmallUpdates) {
 // Mixing preserves the mean, so the previous test would pass without any. This one compares every worker.
 TEST_P(EveryAlgorithm, LowPrecisionMixesLikeFullPrecision) {
   const AlgorithmEntry& entry = find_algorithm(GetParam()).entry;
-  if (entry.codecs != Codecs::low_precision && entry.name != "all_reduce_sgd") return;
+  if (!rounds_in_scheme(entry)) return;
   const exchange::Communicator alone(MPI_COMM_SELF);
   const auto train = [&](const std::string& algorithm, const std::string& codec) {
     Problem problem(case_of(find_algorithm(algorithm).entry, algorithm, 5, "0/lr=0.02/codec=" + codec), 3);
@@ -125,8 +129,10 @@ TEST_P(EveryAlgorithm, LowPrecisionMixesLikeFullPrecision) {
     const Matrix exact = train(algorithm, "none");
     const double tolerance = 0.05 * largest_magnitude(unmixed - exact);  // rounding reaches 0.02
     ASSERT_TRUE(std::isfinite(tolerance)) << algorithm;
-    for (const std::string codec : {"bf16", "int8"})
+    for (const std::string codec : {"bf16", "int8", "int4"}) {
+      if (!supports_codec(entry, codec::Choice(codec))) continue;
       EXPECT_LE(largest_magnitude(train(algorithm, codec) - exact), tolerance) << algorithm << " " << codec;
+    }
   }
 }
 

@@ -14,7 +14,7 @@ struct DPsgd : Algorithm {
   explicit DPsgd(Context<T>& c) : ctx(c) {}
   Context<T>& ctx;
   LocalStep<T> local{ctx};
-  GossipAverage<T> gossip{ctx};
+  GossipAverage<T> gossip{ctx, Encodes::model_differences};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch);
   const int64_t every = ctx.parameters().count("every");
 
@@ -47,6 +47,6 @@ const Registered<DPsgd> d_psgd{{.name = "d_psgd",
                                 .before_mixing = "half_step",
                                 .tolerates_message_loss = true,
                                 .tolerates_absence = true,
-                                .codecs = Codecs::low_precision}};
+                                .codecs = Codecs::rounded_differences}};
 
 }  // namespace skewbench::train

@@ -29,7 +29,7 @@ struct QgDsgdmN : Algorithm {
   const bool is_adam = ctx.hyper().is_adam, has_local_first = ctx.parameters().word("adam") == "local_first";
   const double mu = ctx.parameters().number("mu");
   LocalStep<T> local{ctx};
-  GossipAverage<T> gossip{ctx};
+  GossipAverage<T> gossip{ctx, Encodes::model_differences};
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch), averaged = ctx.vectors("averaged", Keep::scratch);
 
   void step() override {
@@ -76,6 +76,6 @@ const Registered<QgDsgdmN> qg_dsgdm_n{
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
      .tolerates_absence = true,
-     .codecs = Codecs::low_precision}};
+     .codecs = Codecs::rounded_differences}};
 
 }  // namespace skewbench::train

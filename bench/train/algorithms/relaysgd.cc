@@ -51,6 +51,6 @@ const Registered<RelaySgd> relaysgd{
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
      .has_own_weights = true,
-     .codecs = Codecs::low_precision}};
+     .codecs = Codecs::rounded_differences}};
 
 }  // namespace skewbench::train

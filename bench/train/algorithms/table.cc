@@ -149,7 +149,10 @@ std::string check_topology_support(const ChosenAlgorithm& algorithm, const topol
 
 bool supports_codec(const AlgorithmEntry& entry, const codec::Choice& codec) {
   if (codec.is_none()) return true;
-  return entry.codecs == Codecs::low_precision ? codec.is_low_precision() : entry.codecs != Codecs::none;
+  if (entry.codecs == Codecs::differences) return true;
+  if (entry.codecs == Codecs::rounded_differences) return codec.is_low_precision();
+  if (entry.codecs == Codecs::none || codec.needs_differences()) return false;
+  return entry.codecs == Codecs::sums || codec.is_low_precision();
 }
 
 std::string check_codec_support(const AlgorithmEntry& entry, const codec::Choice& codec) {
@@ -162,8 +165,9 @@ std::string check_codec_support(const AlgorithmEntry& entry, const codec::Choice
     if (supports_codec(other, codec)) known += fmt::format("{}{}", known.empty() ? "" : ", ", other.name);
   REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.canonical_name(),
           entry.name, known);
-  REQUIRE(supports_codec(entry, codec), "--codec {}: {} supports only bf16 and int8; this codec is for --algorithm {}",
-          codec.canonical_name(), entry.name, known);
+  REQUIRE(supports_codec(entry, codec),
+          "--codec {}: {} does not support it; use bf16 or int8, or one of the algorithms {}", codec.canonical_name(),
+          entry.name, known);
   if (codec.is_low_precision()) return "";
   const bool is_difference = entry.codecs == Codecs::differences;
   REQUIRE(!is_difference || codec.parameters().word("feedback") != "on",

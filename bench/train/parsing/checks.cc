@@ -142,6 +142,11 @@ std::string check_codec(const Settings& settings, const AlgorithmEntry& algorith
   const std::string warning = check_codec_support(algorithm, settings.hyper.codec);
   REQUIRE(warning.empty() || settings.options.flag("as-published"), "{}. Pass --as-published to run it anyway",
           warning);
+  if (settings.hyper.codec.needs_differences() && !allows_differences(settings.topology, settings.hyper)) {
+    const char* const option = settings.hyper.absence.any() ? "absence" : "topology";
+    fail("--codec {} sends differences, so it needs fixed neighbours, but they change with --{} {}; use int8",
+         settings.options.text("codec"), option, settings.options.text(option));
+  }
   return warning;
 }
 

@@ -137,7 +137,7 @@ class Context {
   /// It includes the running statistics only if they are mixed or sparse.
   int64_t exchanged() const { return hyper_.mix_statistics ? layout_.size() : layout_.statistics_begin(); }
 
-  /// Returns the format of that prefix with --codec bf16 or int8. Running statistics stay float32.
+  /// Returns the format of that prefix with --codec bf16, int8 or int4. Running statistics stay float32.
   low_precision::Encoding encoding() const {
     return {hyper_.codec.number_type(), exchanged(), layout_.statistics_begin()};
   }

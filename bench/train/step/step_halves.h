@@ -1,5 +1,5 @@
 // The two halves of a typical step: LocalStep (gradient and optimiser) and GossipAverage.
-// Both follow --absence by themselves, and GossipAverage follows --codec bf16 and int8.
+// Both follow --absence by themselves, and GossipAverage follows --codec.
 #pragma once
 
 #include "bench/train/step/context.h"
@@ -57,17 +57,34 @@ class LocalStep {
   std::optional<Vectors<T>> momentum_, second_moment_;
 };
 
+/// Whether gossip can send differences. A worker must then receive every message of its neighbours.
+inline bool allows_differences(const topology::Topology& topology, const Hyperparameters& hyper) {
+  return topology.period == 1 && !hyper.absence.any();
+}
+
+/// What gossip encodes with a codec.
+enum class Encodes {
+  values,
+  model_differences,  ///< for a single vector that starts at the initial model; values unless allows_differences()
+};
+
 /// gossip.average(prepare, {{half, ctx.x}}) calls prepare(i) to write half(i),
 /// then sets x_i <- sum_j w_ij half_j over i and its in-neighbours (comm/gossip/gossip.cc).
 /// A round can carry several vectors. Local running statistics are copied from the source.
 /// prepare(i) follows the rule of Context::for_each_worker_in_parallel().
 template <class T>
 struct GossipAverage : gossip::Gossip<T> {
+  GossipAverage(Context<T>& ctx, Encodes encodes) : GossipAverage(ctx, {}, encodes) {}
   /// `weights` overrides the topology's mixing weights, with one matrix per graph.
-  explicit GossipAverage(Context<T>& ctx, std::vector<topology::MixingMatrix> weights = {})
+  explicit GossipAverage(Context<T>& ctx, std::vector<topology::MixingMatrix> weights = {},
+                         Encodes encodes = Encodes::values)
       : gossip::Gossip<T>(ctx.exchange(), ctx.exchanged(), std::move(weights), ctx.layout().size()) {
     if (ctx.hyper().absence.any()) this->leave_out([&ctx](int i) { return ctx.is_absent(i); });
-    if (ctx.hyper().codec.is_low_precision()) this->encode_as(ctx.encoding());
+    if (!ctx.hyper().codec.is_low_precision()) return;
+    if (encodes == Encodes::model_differences && allows_differences(ctx.exchange().topology(), ctx.hyper()))
+      this->encode_differences_as(ctx.encoding(), ctx.initial());
+    else
+      this->encode_as(ctx.encoding());
   }
 };
 
