@@ -248,6 +248,14 @@ class EncodedRelaySumOperation : public EncodedOperation {
     relay_.begin(fixture_.sources(slot));
     relay_.end(fixture_.results(slot), nullptr);
   }
+  /// A rank reads and writes an estimate for each edge of which it hosts an end.
+  int64_t touched_bytes() const override {
+    int64_t estimates = 0;
+    for (const topology::Graph& tree : fixture_.topology.graphs)
+      for (const auto& [from, to] : tree.edges())
+        if (fixture_.placement.hosts(from) || fixture_.placement.hosts(to)) ++estimates;
+    return PeriodicOperation::touched_bytes() + 2 * estimates * fixture_.config.bytes / fixture_.topology.lanes;
+  }
 
  private:
   Vectors reference(int64_t, const Vectors& x) override {

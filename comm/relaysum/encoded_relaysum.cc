@@ -10,8 +10,7 @@ namespace skewbench::relaysum {
 template <class T>
 EncodedRelaySum<T>::EncodedRelaySum(exchange::Exchange& exchange, const codec::Choice& choice, const Layout& layout,
                                     int64_t count, uint64_t seed, const T* origin)
-    : exchange_(exchange), stride_(exchange.topology().lanes),
-      change_(exchange.memory(), exchange::lane_length(count, 0, stride_)), decoded_(exchange.memory()) {
+    : exchange_(exchange), stride_(exchange.topology().lanes), change_(exchange.memory()), decoded_(exchange.memory()) {
   require_trees(exchange.topology());
   REQUIRE(!exchange.loses_messages(), "RelaySum with codec {} does not tolerate message loss", choice.canonical_name());
   if (!choice.is_low_precision()) {
@@ -20,6 +19,8 @@ EncodedRelaySum<T>::EncodedRelaySum(exchange::Exchange& exchange, const codec::C
     codec_.emplace(choice, layout, count, exchange.memory(), seed);
     decoded_.at_least(count);
   }
+  const int64_t tile_length = codec_ ? count : low_precision::tile_length(exchange.memory().on_device());
+  change_.at_least(std::min(tile_length, exchange::lane_length(count, 0, stride_)));
   for (int id = 0; id < stride_; ++id) add_lane(choice, count, std::min(count, layout.statistics_begin()), origin);
 }
 
@@ -47,7 +48,7 @@ void EncodedRelaySum<T>::add_lane(const codec::Choice& choice, int64_t count, in
   StateTable& state = exchange_.state();
   const auto name = [&](const char* array) { return fmt::format("relaysum.{}.lane{}", array, id); };
   lane.sent = state.declare_edges(name("sent"), scalar_type<T>(), lane.length, edges);
-  lane.received = state.declare_edges(name("received"), scalar_type<T>(), lane.length, edges);
+  lane.received = state.declare_receiver_copies(name("received"), lane.sent);
   lane.counts =
       state.declare_global(name("counts"), ScalarType::i64, std::max<int64_t>(1, std::ssize(edges)), Location::host);
   if (!origin) return;
@@ -56,69 +57,109 @@ void EncodedRelaySum<T>::add_lane(const codec::Choice& choice, int64_t count, in
   mix::mix<T>(exchange_.memory(), {&strided, 1}, lane.parameters, lane.origin.data(), 1);
 }
 
-/// With an estimate of zero, the change of a message is the message itself.
+/// The last tile of a shorter lane may be empty.
 template <class T>
-void EncodedRelaySum<T>::zero_statistics(const Lane& lane, T* estimate) {
-  const int64_t statistics = lane.length - lane.parameters;
-  if (statistics > 0) exchange_.memory().zero(estimate + lane.parameters, statistics * int64_t{sizeof(T)});
+auto EncodedRelaySum<T>::tile_at(Lane& lane, int64_t begin) const -> Tile {
+  if (codec_) return {lane, 0, lane.length, lane.parameters};
+  const low_precision::Encoding part = lane.encoding->part(begin, begin + change_.size());
+  return {lane, begin, part.count(), part.rounded(), part, lane.encoding->words_before(begin)};
 }
 
-/// Each edge has its own random numbers, and its own scales where a codec would share them.
+/// Returns the inputs without their first `elements`. Valid until the next call.
 template <class T>
-void EncodedRelaySum<T>::encode_change(const Lane& lane, topology::Edge edge, uint32_t* message) {
-  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
-  if (lane.encoding)
-    return device::run(exchange_.memory(), low_precision::BasicEncode<T>{*lane.encoding, change_.data(), message});
+auto EncodedRelaySum<T>::advanced(const Inputs& inputs, int64_t elements) -> const Inputs& {
+  advanced_ = inputs;
+  for (mix::Input<T>& input : advanced_) input.data += elements * input.stride;
+  return advanced_;
+}
+
+/// change_ = m_ij - hat_ij, or m_ij itself for running statistics.
+template <class T>
+void EncodedRelaySum<T>::form_change(const Tile& tile, topology::Edge edge) {
+  const Lane& lane = tile.lane;
+  const auto form = [&](int64_t begin, int64_t end, bool are_parameters) {
+    if (begin == end) return;
+    terms_ = {{source_(edge.from) + lane.id, stride_, 1}};
+    if (are_parameters && lane.origin.size() > 0) terms_.push_back({lane.origin.data(), 1, -1});
+    if (are_parameters) terms_.push_back({hat(lane.sent, edge.from, edge.to), 1, -1});
+    for (const int k : lane.tree->in(edge.from))
+      if (k != edge.to) terms_.push_back({hat(lane.received, edge.from, k), 1, 1});
+    mix::mix<T>(exchange_.memory(), advanced(terms_, tile.begin + begin), end - begin, change_.data() + begin, 1);
+  };
+  form(0, tile.parameters, /*are_parameters=*/true);
+  form(tile.parameters, tile.length, /*are_parameters=*/false);
+}
+
+/// Writes q_ij. Each edge has its own random numbers, and its own scales where a codec would share them.
+template <class T>
+void EncodedRelaySum<T>::encode_change(const Tile& tile, topology::Edge edge, uint32_t* words) {
+  form_change(tile, edge);
+  if (tile.encoding)
+    return device::run(exchange_.memory(), low_precision::BasicEncode<T>{*tile.encoding, change_.data(), words});
   const int sender = edge.from * exchange_.placement().workers() + edge.to;
   if (codec_->scales() > 0) {
     std::vector<float> scales(static_cast<std::size_t>(codec_->scales()));
     codec_->propose(round_, sender, change_.data(), scales);
     codec_->agree(round_, scales);
   }
-  codec_->encode(round_, sender, change_.data(), message);
+  codec_->encode(round_, sender, change_.data(), words);
 }
 
+/// Adds a tile's words to that tile of an estimate. Running statistics replace theirs.
 template <class T>
-void EncodedRelaySum<T>::add_decoded(const Lane& lane, const uint32_t* message, T* estimate) {
-  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::decode);
-  if (lane.encoding) {
-    const low_precision::WeightedMessage<T> change{message, 1};
-    device::run(exchange_.memory(), low_precision::BasicDecodeSum<T>{*lane.encoding, {&change, 1}, estimate, estimate});
-    return;
+void EncodedRelaySum<T>::add_decoded(const Tile& tile, const uint32_t* words, T* estimate) {
+  T* const sum = estimate + tile.begin;
+  if (const int64_t statistics = tile.length - tile.parameters; statistics > 0)
+    exchange_.memory().zero(sum + tile.parameters, statistics * int64_t{sizeof(T)});
+  if (tile.encoding) {
+    const low_precision::WeightedMessage<T> change{words, 1};
+    return device::run(exchange_.memory(), low_precision::BasicDecodeSum<T>{*tile.encoding, {&change, 1}, sum, sum});
   }
-  codec_->decode(round_, {message, static_cast<std::size_t>(codec_->words())}, decoded_.data());
-  const mix::Input<T> inputs[] = {{estimate, 1, 1}, {decoded_.data(), 1, static_cast<T>(codec_->weight())}};
-  mix::mix<T>(exchange_.memory(), inputs, lane.length, estimate, 1);
+  codec_->decode(round_, {words, static_cast<std::size_t>(codec_->words())}, decoded_.data());
+  const mix::Input<T> inputs[] = {{sum, 1, 1}, {decoded_.data(), 1, static_cast<T>(codec_->weight())}};
+  mix::mix<T>(exchange_.memory(), inputs, tile.length, sum, 1);
 }
 
-/// Writes q_ij and updates hat_ij, for the workers with or without receivers on other ranks.
+/// Writes the messages that leave this rank, and updates their senders' estimates.
 template <class T>
-void EncodedRelaySum<T>::form_messages(bool with_remote_receivers) {
-  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
-  for (Lane& lane : lanes_)
-    for (auto& [edge, message] : lane.messages) {
-      const auto [i, j] = edge;
-      if (exchange_.crosses(0, i) != with_remote_receivers) continue;
-      T* const estimate = hat(lane.sent, i, j);
-      zero_statistics(lane, estimate);
-      Inputs inputs = {{source_(i) + lane.id, stride_, 1}};
-      if (lane.origin.size() > 0) inputs.push_back({lane.origin.data(), 1, -1});
-      inputs.push_back({estimate, 1, -1});
-      for (const int k : lane.tree->in(i))
-        if (k != j) inputs.push_back({hat(lane.received, i, k), 1, 1});
-      mix::mix<T>(exchange_.memory(), inputs, lane.length, change_.data(), 1);
-      encode_change(lane, edge, message.data());
-      add_decoded(lane, message.data(), estimate);
+void EncodedRelaySum<T>::encode_remote_edges(const Tile& tile) {
+  for (auto& [edge, message] : tile.lane.messages) {
+    if (exchange_.placement().hosts(edge.to)) continue;
+    encode_change(tile, edge, message.data() + tile.word);
+    add_decoded(tile, message.data() + tile.word, hat(tile.lane.sent, edge.from, edge.to));
+  }
+}
+
+/// These messages are read at once, so every tile uses the start of their buffers, which stays in the cache.
+template <class T>
+void EncodedRelaySum<T>::encode_local_edges(const Tile& tile) {
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
+  for (auto& [edge, message] : tile.lane.messages)
+    if (exchange_.placement().hosts(edge.to)) encode_change(tile, edge, message.data());
+}
+
+/// Updates the receivers' estimates. All messages of the tile must have been formed from the old ones.
+template <class T>
+void EncodedRelaySum<T>::update_received(const Tile& tile) {
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::decode);
+  const exchange::Placement& placement = exchange_.placement();
+  for (int i = placement.first(); i < placement.last(); ++i)
+    for (const int j : tile.lane.tree->in(i)) {
+      const uint32_t* const message = exchange_.received(tile.lane.channel, j, i).template as<uint32_t>();
+      add_decoded(tile, placement.hosts(j) ? message : message + tile.word, hat(tile.lane.received, i, j));
     }
 }
 
 template <class T>
 void EncodedRelaySum<T>::begin(exchange::VectorOf<const T> source) {
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
   source_ = std::move(source);
   round_ = exchange_.rounds();
-  form_messages(/*with_remote_receivers=*/true);
+  for (int64_t at = 0; at < lanes_.front().length; at += change_.size())
+    for (Lane& lane : lanes_) encode_remote_edges(tile_at(lane, at));
   std::vector<int> channels;
   for (const Lane& lane : lanes_) {
+    advance_counts(lane);
     channels.push_back(lane.channel);
     for (const auto& [edge, message] : lane.messages)
       exchange_.post(lane.channel, edge.from, edge.to, {message.data(), message.size()});
@@ -126,19 +167,21 @@ void EncodedRelaySum<T>::begin(exchange::VectorOf<const T> source) {
   exchange_.begin(0, channels);
 }
 
-/// Ends the round, and updates the receivers' estimates.
+/// Waits for the other ranks, and computes the results from the new estimates.
 template <class T>
-void EncodedRelaySum<T>::receive() {
-  form_messages(/*with_remote_receivers=*/false);
+void EncodedRelaySum<T>::finish_round(const std::vector<Result>& results) {
   exchange_.end();
-  for (const Lane& lane : lanes_) {
-    for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
-      for (const int j : lane.tree->in(i)) {
-        T* const estimate = hat(lane.received, i, j);
-        zero_statistics(lane, estimate);
-        add_decoded(lane, exchange_.received(lane.channel, j, i).template as<uint32_t>(), estimate);
-      }
-    advance_counts(lane);
+  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
+  mix::Sums<T> sums(exchange_.memory());
+  for (int64_t at = 0; at < lanes_.front().length; at += change_.size()) {
+    for (Lane& lane : lanes_) {
+      const Tile tile = tile_at(lane, at);
+      encode_local_edges(tile);
+      update_received(tile);
+    }
+    for (const auto& [lane, inputs, out] : results)
+      sums.add({advanced(inputs, at), std::min(change_.size(), lane.length - at), out + at * stride_, stride_});
+    sums.flush();
   }
   exchange_.release();
 }
@@ -172,12 +215,10 @@ auto EncodedRelaySum<T>::value_and_received(const Lane& lane, int i, T weight) -
 
 template <class T>
 void EncodedRelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference) {
-  receive();
-  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
   const exchange::Placement& placement = exchange_.placement();
   std::vector<std::vector<int64_t>> counts;  // [lane][worker]
   for (const Lane& lane : lanes_) counts.push_back(totals(lane));
-  mix::Sums<T> sums(exchange_.memory());
+  std::vector<Result> results;
   for (int i = placement.first(); i < placement.last(); ++i)
     for (const Lane& lane : lanes_) {
       const T count = static_cast<T>(counts[lane.id][i]), all = reference ? static_cast<T>(placement.workers()) : count;
@@ -186,19 +227,18 @@ void EncodedRelaySum<T>::end(const exchange::VectorOf<T>& destination, const exc
       if (lane.origin.size() > 0) inputs.push_back({lane.origin.data(), 1, (count - 1) / all});
       if (const T* const missing = count < all ? reference(i) : nullptr)
         inputs.push_back({missing + lane.id, stride_, (all - count) / all});
-      sums.add({inputs, lane.length, destination(i) + lane.id, stride_});
+      results.push_back({lane, std::move(inputs), destination(i) + lane.id});
     }
-  sums.flush();
+  finish_round(results);
 }
 
 template <class T>
 void EncodedRelaySum<T>::add_relayed(const exchange::VectorOf<T>& value) {
   begin(value);
-  receive();
-  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
+  std::vector<Result> results;
   for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
-    for (const Lane& lane : lanes_)
-      mix::mix<T>(exchange_.memory(), value_and_received(lane, i, 1), lane.length, value(i) + lane.id, stride_);
+    for (const Lane& lane : lanes_) results.push_back({lane, value_and_received(lane, i, 1), value(i) + lane.id});
+  finish_round(results);
 }
 
 template class EncodedRelaySum<float>;

@@ -7,6 +7,9 @@
 // Running statistics are sent as they are, without origin and estimate, so a variance cannot become negative.
 // A lost message would corrupt an estimate permanently, so message loss is rejected.
 // The counts then follow from the tree, and are not sent.
+//
+// Within a rank, both ends of an edge share one estimate. In bf16, int8 and int4, end() takes one tile of all vectors
+// through the whole round before the next, so that each vector passes through memory once.
 #pragma once
 
 #include <deque>
@@ -27,7 +30,7 @@ class EncodedRelaySum {
  public:
   /// Relays the first `count` elements of vectors with this layout, and declares the estimates in the exchange's state.
   /// `origin` is a vector that all workers know, such as the initial model, or null for zero.
-  /// Throws for double trees, unless the codec is bf16 or int8.
+  /// Throws for double trees, unless the codec is bf16, int8 or int4.
   EncodedRelaySum(exchange::Exchange& exchange, const codec::Choice& choice, const Layout& layout, int64_t count,
                   uint64_t seed, const T* origin = nullptr);
 
@@ -44,35 +47,51 @@ class EncodedRelaySum {
     int id;
     const topology::Graph* tree;
     int64_t length, parameters;                       // elements, with and without running statistics
-    std::optional<low_precision::Encoding> encoding;  // for bf16 and int8
+    std::optional<low_precision::Encoding> encoding;  // unless there is a codec_
     int channel;
     int sent, received, counts;  // state handles
     Buffer<T> origin;            // may be empty
     std::map<topology::Edge, Buffer<uint32_t>> messages;
   };
+  struct Tile {  // consecutive elements of a lane
+    Lane& lane;
+    int64_t begin, length, parameters;
+    std::optional<low_precision::Encoding> encoding{};
+    int64_t word = 0;  // its offset in a message
+  };
+  struct Result {  // a weighted sum of whole lanes
+    const Lane& lane;
+    Inputs inputs;
+    T* out;
+  };
 
   void add_lane(const codec::Choice& choice, int64_t count, int64_t parameters, const T* origin);
   /// Worker i's estimate of what it has `sent` to its neighbour j, or `received` from it.
   T* hat(int direction, int i, int j) { return exchange_.state().template edge<T>(direction, i, j).data(); }
-  void zero_statistics(const Lane& lane, T* estimate);
-  void encode_change(const Lane& lane, topology::Edge edge, uint32_t* message);
-  void add_decoded(const Lane& lane, const uint32_t* message, T* estimate);
-  void form_messages(bool with_remote_receivers);
-  void receive();
+  Tile tile_at(Lane& lane, int64_t begin) const;
+  const Inputs& advanced(const Inputs& inputs, int64_t elements);
+  void form_change(const Tile& tile, topology::Edge edge);
+  void encode_change(const Tile& tile, topology::Edge edge, uint32_t* words);
+  void add_decoded(const Tile& tile, const uint32_t* words, T* estimate);
+  void encode_remote_edges(const Tile& tile);
+  void encode_local_edges(const Tile& tile);
+  void update_received(const Tile& tile);
+  void finish_round(const std::vector<Result>& results);
   std::vector<int64_t> totals(const Lane& lane);
   void advance_counts(const Lane& lane);
   Inputs value_and_received(const Lane& lane, int worker, T weight);
 
   exchange::Exchange& exchange_;
   const int stride_;                      // the number of lanes
-  std::optional<codec::Codec<T>> codec_;  // for other codecs than bf16 and int8
+  std::optional<codec::Codec<T>> codec_;  // for other codecs than bf16, int8 and int4
   std::deque<Lane> lanes_;
-  Buffer<T> change_, decoded_;
+  Buffer<T> change_, decoded_;          // one tile each
+  Inputs terms_, advanced_;             // members, so that a tile need not allocate
   exchange::VectorOf<const T> source_;  // of the current round
   int64_t round_ = 0;
 };
 
-/// begin() and end() in bf16 or int8, for all workers in one process.
+/// begin() and end() in bf16, int8 or int4, for all workers in one process.
 template <class T>
 class EncodedRelaySumReference {
  public:

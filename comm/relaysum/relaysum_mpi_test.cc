@@ -135,8 +135,8 @@ TEST(RelaySum, RejectsCycles) {
 void expect_encoded_relay(const exchange::TestTopology& tree, const codec::Choice& choice, bool has_reference) {
   SCOPED_TRACE(choice.canonical_name() + " on " + tree.name);
   Layout layout;
-  layout.add("weight", TensorKind::weight, 1, 528);
-  layout.add("variance", TensorKind::running_statistic, 1, 16);
+  layout.add("weight", TensorKind::weight, 1, 2 * low_precision::tile_length(/*on_device=*/false) - 48);
+  layout.add("variance", TensorKind::running_statistic, 1, 64);  // in two tiles
   const int64_t count = layout.size(), rounded = layout.statistics_begin();
   const auto origin = random_vector<float>(999, 0, count);
   const auto value = random_vectors<float>(tree.workers, 1, count);

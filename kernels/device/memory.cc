@@ -52,8 +52,16 @@ Block::Block(Memory memory, int64_t bytes) : memory_(memory), bytes_(bytes) {
   memory.zero(data_, bytes);
 }
 
+Block Block::alias() const {
+  Block other(memory_, 0);
+  other.data_ = data_;
+  other.bytes_ = bytes_;
+  other.is_alias_ = true;
+  return other;
+}
+
 Block::~Block() {
-  if (!data_) return;
+  if (!data_ || is_alias_) return;
   if (memory_.on_device())
     device::release(data_);
   else if (memory_.arena() && memory_.arena()->holds(data_))

@@ -58,6 +58,10 @@ class Block {
     return *this;
   }
 
+  /// Returns a block that refers to this one's memory, and does not free it.
+  Block alias() const;
+  bool is_alias() const { return is_alias_; }
+
   void* data() const { return data_; }
   int64_t bytes() const { return bytes_; }
   Memory memory() const { return memory_; }
@@ -67,10 +71,12 @@ class Block {
     std::swap(memory_, other.memory_);
     std::swap(data_, other.data_);
     std::swap(bytes_, other.bytes_);
+    std::swap(is_alias_, other.is_alias_);
   }
   Memory memory_;
   void* data_ = nullptr;
   int64_t bytes_ = 0;
+  bool is_alias_ = false;
 };
 
 /// A typed, zero-initialised array. Growing it with at_least() discards its contents.

@@ -25,9 +25,10 @@ int64_t bytes_of(ScalarType type) { return type == ScalarType::f32 || type == Sc
 int StateTable::add(Array array) {
   REQUIRE(array.length > 0, "state {} has length {}; it must be positive", array.name, array.length);
   for (const Array& other : arrays_) REQUIRE(other.name != array.name, "state {} is declared twice", array.name);
-  for (std::size_t i = 0; i < array.owners.size(); ++i)
-    array.memory.emplace_back(array.location == Location::compute ? memory_ : Memory(),
-                              array.length * bytes_of(array.type));
+  array.memory.resize(array.owners.size());
+  for (Block& block : array.memory)
+    if (!block.is_alias())
+      block = Block(array.location == Location::compute ? memory_ : Memory(), array.length * bytes_of(array.type));
   arrays_.push_back(std::move(array));
   return static_cast<int>(arrays_.size()) - 1;
 }
@@ -47,6 +48,16 @@ int StateTable::declare_edges(std::string name, ScalarType type, int64_t length,
   std::erase_if(edges, [this](const Owner& edge) { return edge.first < first_ || edge.first >= last_; });
   std::sort(edges.begin(), edges.end());
   return add({std::move(name), Scope::edge, type, length, std::move(edges), location, keep, {}});
+}
+
+int StateTable::declare_receiver_copies(std::string name, int original) {
+  const Array& sent = arrays_[static_cast<std::size_t>(original)];
+  Array copies{std::move(name), Scope::edge, sent.type, sent.length, sent.owners, sent.location, sent.keep, {}};
+  for (const auto& [to, from] : copies.owners) {
+    const bool is_local = first_ <= from && from < last_;
+    copies.memory.push_back(is_local ? sent.memory[edge_position(original, from, to)].alias() : Block());
+  }
+  return add(std::move(copies));
 }
 
 void StateTable::swap(int handle, int other_handle) {
@@ -69,7 +80,8 @@ std::size_t StateTable::edge_position(int handle, int from, int to) const {
 int64_t StateTable::bytes() const {
   int64_t sum = 0;
   for (const Array& array : arrays_)
-    for (const Block& block : array.memory) sum += block.bytes();
+    for (const Block& block : array.memory)
+      if (!block.is_alias()) sum += block.bytes();
   return sum;
 }
 

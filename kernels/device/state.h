@@ -59,6 +59,9 @@ class StateTable {
   /// `edges` lists (from, to) for the whole topology. Only edges whose sender is on this rank are allocated.
   int declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges,
                     Location location = Location::compute, Keep keep = Keep::kept);
+  /// Declares the receivers' copies of an array on edges, all of which have a reverse. Entry (to, from) is the copy of
+  /// the original's (from, to). If this rank hosts both workers, the two are the same memory.
+  int declare_receiver_copies(std::string name, int original);
 
   /// Leaves an array out of checkpoints, because it can be recomputed from other state.
   void mark_as_scratch(int handle) { arrays_[static_cast<std::size_t>(handle)].keep = Keep::scratch; }
