@@ -74,12 +74,12 @@ Message message_chunk(Message message, int64_t begin, int64_t length) {
   return message;
 }
 
-/// Returns the chunk at `begin` of each message of a route. Skips shorter messages.
-std::vector<Message> route_chunks(const std::vector<Message>& messages, int route, int64_t begin, int64_t length) {
-  std::vector<Message> chunks;
+/// Fills `chunks` with the chunk at `begin` of each message of a route. Skips shorter messages.
+void list_route_chunks(const std::vector<Message>& messages, int route, int64_t begin, int64_t length,
+                       std::vector<Message>& chunks) {
+  chunks.clear();
   for (const Message& message : messages)
     if (message.route == route && message.bytes > begin) chunks.push_back(message_chunk(message, begin, length));
-  return chunks;
 }
 
 /// Messages are interleaved: the first chunk of every message is sent before any second chunk. MPI knows nothing of
@@ -247,8 +247,9 @@ class MpiTransport : public Transport {
         const int64_t length = route.fixed_length ? chunk_length() : kMaxChunkBytes, begin = number * length;
         if (route.max_bytes <= begin) continue;
         has_more = has_more || route.max_bytes > begin + length;
-        const std::vector<Message> sent = route_chunks(sends, at, begin, length),
-                                   received = route_chunks(receives, at, begin, length);
+        auto& [sent, received] = collective_;
+        list_route_chunks(sends, at, begin, length, sent);
+        list_route_chunks(receives, at, begin, length, received);
         if (started == arguments_.size()) arguments_.emplace_back();
         add_request(number * chunk_length()) = graphs_.at(route.plan).start(sent, received, arguments_[started++]);
         for (const Message& chunk : received) add_chunk(chunk, /*is_sent=*/false, /*is_certain=*/false);
@@ -269,6 +270,7 @@ class MpiTransport : public Transport {
   std::vector<MPI_Request> requests_;           // receives, then collectives, then sends
   std::vector<int64_t> readable_;               // [request]: see add_request()
   std::vector<Chunk> chunks_;
+  Round collective_;      // the chunks of one collective; a member, so that short rounds need not allocate
   std::size_t next_ = 0;  // the first request that is not complete
   bool is_complete_ = true;
 };
