@@ -143,6 +143,7 @@ TEST(Operations, MatchTheirReferencesInLowPrecision) {
     expect_passed(row_of("double_binary_trees", "auto", "relay_sum" + codec, kBytes));
     expect_passed(row_of("complete", "auto", "all_reduce" + codec, kBytes));
   }
+  expect_passed(row_of("complete", "auto", "all_reduce:int8:group=5", kBytes));
   expect_passed(row_of("exponential_one_peer", "auto", "gossip:int8", kBytes));
   for (const char* operation : {"gossip:int4", "relay_sum:int4"})
     expect_passed(row_of("chain", "auto", operation, kBytes));

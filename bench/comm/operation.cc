@@ -275,7 +275,7 @@ class EncodedAllReduceOperation : public EncodedOperation {
         weights_(static_cast<std::size_t>(fixture.config.workers), 1.0 / fixture.config.workers),
         sums_(static_cast<std::size_t>(fixture.slots)) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, encoding_);
+      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, encoding_, group_size_);
   }
   void run(int64_t, int slot) override {
     const auto at = static_cast<std::size_t>(slot);
@@ -285,12 +285,13 @@ class EncodedAllReduceOperation : public EncodedOperation {
 
  private:
   Vectors reference(int64_t, const Vectors& x) override {
-    return Vectors(x.size(), all_reduce::encoded_all_reduce_ref<float>(encoding_, weights_, x));
+    return Vectors(x.size(), all_reduce::encoded_all_reduce_ref<float>(encoding_, weights_, x, group_size_));
   }
   const float* result(int, int slot) override { return sums_[static_cast<std::size_t>(slot)]; }
   CountingTransport transport_;
   std::vector<double> weights_;
   std::vector<const float*> sums_;
+  const int64_t group_size_ = fixture_.config.codec().group_size();
   std::deque<all_reduce::EncodedAllReduce<float>> reduces_;  // [slot]
 };
 
@@ -370,7 +371,7 @@ const std::vector<OperationEntry>& operation_table() {
        .make = make<PushSumOperation>,
        .min_workers = 4},
       {.name = "all_reduce",
-       .description = "Average all workers' vectors; also with :bf16 or :int8",
+       .description = "Average all vectors; also :bf16 or :int8[:group=N]",
        .make = make<AllReduceOperation>,
        .make_low_precision = make<EncodedAllReduceOperation>,
        .graphs = Graphs::complete,

@@ -113,7 +113,9 @@ struct OperationEntry {
 
   /// Returns null if the operation does not take the codec.
   MakeOperation with_codec(const codec::Choice& choice) const {
-    if (graphs == Graphs::complete && choice.needs_differences()) return nullptr;
+    const bool is_all_reduce = graphs == Graphs::complete;
+    if (choice.needs_differences() && is_all_reduce) return nullptr;
+    if (choice.group_size() > 1 && !is_all_reduce) return nullptr;
     return choice.is_low_precision() ? make_low_precision : make_compressed;
   }
 };

@@ -25,6 +25,7 @@ struct Block {
   Names transports;
   Sizes sizes;
   bool compares_codecs = false;  ///< a codec of the default run, or its float32 counterpart
+  bool groups_by_host = false;   ///< an encoded all-reduce whose groups are the workers of a host
 };
 
 template <class T>
@@ -72,8 +73,12 @@ std::vector<Block> default_blocks(bool is_quick) {
       if (each.name != "none" && entry.with_codec(codec::Choice(each.name)))
         operations.push_back(entry.name + ":" + each.name);
     if (operations.size() == 1) continue;
-    for (const std::string& operation : operations)
-      with_codec.push_back({operation, first, {entry.transports.front()}, kCodecSizes, /*compares_codecs=*/true});
+    for (const std::string& operation : operations) {
+      Block block{operation, first, {entry.transports.front()}, kCodecSizes, /*compares_codecs=*/true};
+      with_codec.push_back(block);
+      block.groups_by_host = true;
+      if (entry.graphs == Graphs::complete && operation != entry.name) with_codec.push_back(block);
+    }
   }
   blocks.insert(blocks.end(), with_codec.begin(), with_codec.end());
   return blocks;
@@ -166,6 +171,10 @@ void add_block(std::vector<Case>& cases, const Block& block, const std::string& 
     for (const int ranks : given_or(selection.ranks, {static_cast<int>(hosts.size())})) {
       Case config = place_block(block, workers, ranks, hosts);
       config.memory = memory;
+      if (block.groups_by_host) {
+        if (config.hosts == 1 || config.workers <= config.hosts) continue;
+        config.operation += fmt::format(":group={}", ceil_div(config.workers, config.hosts));
+      }
       for (const std::string& transport : given_or(selection.transports, default_transports(block, memory))) {
         config.transport = transport;
         add_series(cases, config, block, selection.sizes);

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <numeric>
-#include <utility>
 
 #include "comm/exchange/phase_timer.h"
 #include "kernels/base/error.h"
@@ -66,11 +65,6 @@ auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<
     return std::span(std::ranges::lower_bound(members, placement_.first_of(rank)),
                      std::ranges::lower_bound(members, placement_.first_of(rank + 1)));
   };
-  // A running sum needs the slices during later rounds, when they can no longer be read in place.
-  const auto is_in_place = [&](int rank) {
-    return groups.count() == 1 && transport_.reads_in_place(rank, own.length * size);
-  };
-  int64_t to_receive = 0;
   for (int rank = groups.first_rank(); rank < groups.last_rank(); ++rank) {
     if (rank == placement_.rank()) continue;
     const Range peer_slice = groups.rank_slice(rank);
@@ -82,11 +76,9 @@ auto AllReduce<T>::scatter_in_group(const RankGroups& groups, const std::vector<
                                 {i, placement_.first_of(rank)}});
     for (const int i : members_on(rank))
       if (own.length > 0) round_.receives.push_back({rank, nullptr, own.length * size, {i, placement_.first()}});
-    if (!is_in_place(rank)) to_receive += own.length * std::ssize(members_on(rank));
   }
-  T* arrival = buffer_.at_least(to_receive);
-  for (exchange::Message& message : round_.receives)
-    if (!is_in_place(message.rank)) message.data = std::exchange(arrival, arrival + own.length);
+  // A running sum needs the slices during later rounds, when they can no longer be read in place.
+  round_.assign_buffers(buffer_, /*may_read_in_place=*/groups.count() == 1);
   round_.begin();
 
   Inputs slices;

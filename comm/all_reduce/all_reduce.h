@@ -65,8 +65,8 @@ class AllReduce {
   std::optional<Method> method_;
   std::vector<int> all_workers_;
   RankRound round_{transport_, meter_};
-  Buffer<T> buffer_;  // this rank's slices of other ranks' vectors, unless read in place
-  Buffer<T> result_;  // [count]
+  Buffer<std::byte> buffer_;  // this rank's slices of other ranks' vectors, unless read in place
+  Buffer<T> result_;          // [count]
 };
 
 /// The same sum for all workers in one process.

@@ -168,15 +168,24 @@ TEST(AllReduce, TheLedgerHasOneEntryPerWorker) {
     EXPECT_EQ(meter.ledger.sent_by(i).payload, 4 * elements[std::min(i, 2)] + 99 * 8) << "worker " << i;
 }
 
-void expect_encoded_bits(low_precision::NumberType type, int workers, const std::string& transport_name) {
+/// Returns Communicator::hosts() for hosts of `size` consecutive ranks.
+std::vector<int> hosts_of(int size, int ranks) {
+  std::vector<int> hosts;
+  for (int rank = 0; rank < ranks; ++rank) hosts.push_back(rank / size * size);
+  return hosts;
+}
+
+void expect_encoded_bits(low_precision::NumberType type, int workers, int group_size, int ranks_per_host,
+                         const std::string& transport_name) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
   const auto arena = exchange::make_arena(communicator, transport_name);
   const auto transport = exchange::make_transport(communicator, arena ? Memory(*arena) : Memory(), transport_name);
   const exchange::Placement placement(workers, communicator.size(), communicator.rank());
-  for (const int64_t count : {1, 101, 5003}) {  // empty slices, and slices of several blocks
+  for (const int64_t count : {1, 101, 20'003}) {  // empty slices, and slices of several blocks
     const low_precision::Encoding encoding(type, count, count - count / 5);
     exchange::Meter meter;
-    EncodedAllReduce<float> all_reduce(*transport, placement, meter, encoding);
+    EncodedAllReduce<float> all_reduce(*transport, placement, meter, encoding, group_size,
+                                       hosts_of(ranks_per_host, placement.ranks()));
     const auto x = random_vectors<float>(workers, count, count);
     const auto expect = [&](const float* got, const std::vector<float>& want) {
       const Comparison same = compare_bits(std::span(got, want.size()), std::span(want));
@@ -184,11 +193,12 @@ void expect_encoded_bits(low_precision::NumberType type, int workers, const std:
     };
     std::vector<double> weight;
     for (int i = 0; i < workers; ++i) weight.push_back((i + 1.0) / workers);
-    expect(all_reduce.combine(weight, by_worker(x)), encoded_all_reduce_ref(encoding, weight, x));
-    if (placement.ranks() == workers) {
+    expect(all_reduce.combine(weight, by_worker(x)), encoded_all_reduce_ref(encoding, weight, x, group_size));
+    if (placement.ranks() == workers && ranks_per_host == 1) {
       const exchange::EdgeBytes sent = meter.ledger.sent_by(placement.first());
       EXPECT_EQ(sent.payload, sent.wire);
     }
+    if (group_size > 1) continue;
     std::vector uploads = {x[1], x[6]};
     for (std::vector<float>& upload : uploads) round_ref(with_slices(encoding, workers), upload.data());
     std::vector<float> sum = all_reduce_ref({0.3, 0.7}, uploads);
@@ -198,10 +208,26 @@ void expect_encoded_bits(low_precision::NumberType type, int workers, const std:
 }
 
 TEST(EncodedAllReduce, MatchesTheReferenceBitwise) {
-  for (const auto type : {low_precision::NumberType::bf16, low_precision::NumberType::int8}) {
-    expect_encoded_bits(type, 8, "mpi");
-    expect_encoded_bits(type, 13, "auto");
+  for (const int group_size : {1, 3, 4, 100}) {
+    SCOPED_TRACE(group_size);
+    expect_encoded_bits(low_precision::NumberType::bf16, 8, group_size, /*ranks_per_host=*/1, "mpi");
+    expect_encoded_bits(low_precision::NumberType::int8, 13, group_size, /*ranks_per_host=*/3, "auto");
   }
+}
+
+TEST(EncodedAllReduce, WarnsIfAHostSendsMoreThanInFloat32) {
+  const auto warning = [](int workers, int group_size, int ranks_per_host) {
+    const low_precision::Encoding bf16(low_precision::NumberType::bf16, 1 << 20, 1 << 20);
+    return host_traffic_warning(bf16, group_size, 4, {workers, 32, 0}, hosts_of(ranks_per_host, 32), false, "group=");
+  };
+  // (8 + 1) * 3/4 or (1 + 1) * 3/4 vectors of half the size, against 1.75.
+  EXPECT_EQ(warning(32, 1, 8),
+            "the all-reduce sends 1.93 times as much between hosts as without a codec; group=8 would send 0.43 times "
+            "as much");
+  EXPECT_EQ(warning(32, 8, 8), "");
+  EXPECT_EQ(warning(32, 1, 32), "");
+  EXPECT_EQ(warning(32, 1, 1), "");
+  EXPECT_TRUE(warning(33, 1, 8).ends_with("use group=N"));
 }
 
 }  // namespace skewbench::all_reduce::all_reduce_mpi_test

@@ -24,8 +24,12 @@ struct LinkLoads {
   std::vector<double> sent, received;
 };
 
-double direct_cost(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
-                   int64_t element_bytes, double round) {
+struct DirectLoads {
+  LinkLoads scatter, gather;
+};
+
+DirectLoads direct_loads(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+                         int64_t element_bytes) {
   struct Host {
     double ranks = 0, workers = 0, owned = 0;  // `owned` are the bytes of its slices
   };
@@ -47,7 +51,7 @@ double direct_cost(const exchange::Placement& placement, const std::vector<int>&
     gather.sent[k] = (placement.ranks() - host.ranks) * host.owned;
     gather.received[k] = host.ranks * not_owned;
   }
-  return scatter.busiest() + gather.busiest() + 2 * round;
+  return {scatter, gather};
 }
 
 /// Returns the first rank of each run of consecutive ranks on one host.
@@ -82,9 +86,28 @@ Method choose_method(const exchange::Placement& placement, const std::vector<int
   const std::vector<int> groups = groups_by_host(hosts);
   const double round = on_device ? kRoundOnDevice : kRoundOnHost;
   const double by_host = pipelined_cost(groups, hosts, static_cast<double>(count * element_bytes), round);
-  if (kMargin * by_host < direct_cost(placement, hosts, count, element_bytes, round))
-    return {Method::fixed_order, groups};
+  const auto [scatter, gather] = direct_loads(placement, hosts, count, element_bytes);
+  if (kMargin * by_host < scatter.busiest() + gather.busiest() + 2 * round) return {Method::fixed_order, groups};
   return {Method::fixed_order};
+}
+
+double plain_host_bytes(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+                        int64_t element_bytes, bool on_device) {
+  const std::vector<int> groups = choose_method(placement, hosts, count, element_bytes, on_device).groups;
+  std::vector<double> sent(hosts.size());
+  if (groups.size() == 1) {
+    const auto [scatter, gather] = direct_loads(placement, hosts, count, element_bytes);
+    for (std::size_t host = 0; host < sent.size(); ++host) sent[host] = scatter.sent[host] + gather.sent[host];
+    return std::ranges::max(sent);
+  }
+  const auto vector = static_cast<double>(count * element_bytes);
+  for (const int rank : groups) {
+    const auto remote = std::ranges::count_if(groups, [&](int other) { return hosts[other] != hosts[rank]; });
+    const double spread = vector * static_cast<double>(remote) / static_cast<double>(groups.size());
+    const double running_sum = rank == groups.back() ? spread : vector;
+    sent[hosts[rank]] += running_sum + spread;
+  }
+  return std::ranges::max(sent);
 }
 
 }  // namespace skewbench::all_reduce

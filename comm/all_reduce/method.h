@@ -28,4 +28,8 @@ int64_t slice_length(int parts, int64_t count);  ///< length of a full slice
 Method choose_method(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
                      int64_t element_bytes, bool on_device);
 
+/// Returns the most bytes that a host sends to others with that method. Its chunks are taken to be equal.
+double plain_host_bytes(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+                        int64_t element_bytes, bool on_device);
+
 }  // namespace skewbench::all_reduce

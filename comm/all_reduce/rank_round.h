@@ -1,6 +1,7 @@
 // One round of an all-reduce's messages between ranks.
 #pragma once
 
+#include <utility>
 #include <vector>
 
 #include "comm/exchange/meter.h"
@@ -12,6 +13,19 @@ struct RankRound {
   exchange::Transport& transport;
   exchange::Meter& meter;
   std::vector<exchange::Message> sends{}, receives{};
+
+  /// Gives each receive its place in `buffer`, unless it may be read in the sender's memory.
+  void assign_buffers(Buffer<std::byte>& buffer, bool may_read_in_place = true) {
+    const auto needs_buffer = [&](const exchange::Message& message) {
+      return !may_read_in_place || !transport.reads_in_place(message.rank, message.bytes);
+    };
+    int64_t bytes = 0;
+    for (const exchange::Message& message : receives)
+      if (needs_buffer(message)) bytes += message.bytes;
+    std::byte* next = buffer.at_least(bytes);
+    for (exchange::Message& message : receives)
+      if (needs_buffer(message)) message.data = std::exchange(next, next + message.bytes);
+  }
 
   /// Counts the wire bytes of the sends, starts them, and waits for the receives.
   void begin() {

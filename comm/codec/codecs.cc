@@ -218,14 +218,17 @@ const std::vector<CodecEntry>& table() {
   static const std::vector<CodecEntry> lines = [] {
     const Parameter share = {"share", "0.01", "(0, 1]",
                              "Fraction of each tensor to send, rounded down to at least one coordinate"};
+    const Parameter group = {
+        "group", "1", "1 ..",
+        "In an all-reduce, consecutive workers that add their values before rounding; best those of a host"};
     Parameter contractive = kUnbiased;
     contractive.default_value = "contractive";
     std::vector<CodecEntry> all = {
         {{"none", "No compression", {}}, nullptr},
-        {{"bf16", "Rounding to bfloat16; also for gossip, RelaySGD, FedAvg and DiLoCo", {}},
+        {{"bf16", "Rounding to bfloat16; also for gossip, RelaySGD, FedAvg and DiLoCo", {group}},
          make<LowPrecisionCodec<NumberType::bf16>>,
          NumberType::bf16},
-        {{"int8", "Rounding to 8 bits, with a scale for every 256 values; for the same algorithms as bf16", {}},
+        {{"int8", "Rounding to 8 bits, with a scale for every 256 values; for the same algorithms as bf16", {group}},
          make<LowPrecisionCodec<NumberType::int8>>,
          NumberType::int8},
         {{"int4", "Like int8 with 4 bits; for algorithms that send differences, such as D-PSGD and RelaySGD", {}},

@@ -87,6 +87,8 @@ class Choice {
   low_precision::NumberType number_type() const { return number_type_.value(); }  ///< requires is_low_precision()
   /// Whether it is too coarse for anything but the difference from a value that the receiver already has.
   bool needs_differences() const;
+  /// The number of workers that add their values before an all-reduce rounds them (comm/all_reduce).
+  int64_t group_size() const { return parameters_.has("group") ? parameters_.count("group") : 1; }
   /// See TensorCodec::is_contractive(). True for `none`.
   bool is_contractive() const { return is_contractive_; }
   /// Whether to use error feedback (comm/compressed). It is the default for contractive codecs.

@@ -147,4 +147,10 @@ void SimulatedClock::run_mean_among(const std::vector<int>& members, double up, 
   for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);
 }
 
+void SimulatedClock::run_grouped_mean(double seconds) {
+  REQUIRE(!comm_trace_, "a communication trace cannot hold an all-reduce in groups; train it with --network");
+  const double end = start_of_collective() + seconds;
+  for (int i = state_->first(); i < state_->last(); ++i) wait_until(i, end);
+}
+
 }  // namespace skewbench::exchange

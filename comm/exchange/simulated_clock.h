@@ -71,6 +71,8 @@ class SimulatedClock {
   /// Collective. Times an average of `members` through the hub of Speeds::route. The other workers wait too.
   /// Each member sends `up` bytes and receives `down`.
   void run_mean_among(const std::vector<int>& members, double up, double down);
+  /// Collective. Waits for the last worker, then adds the time of an all-reduce in groups. Throws if there is a trace.
+  void run_grouped_mean(double seconds);
 
   /// Adds computations, messages and collectives to the trace from now on. This rank must host all workers.
   void record_into(topology::CommTrace& comm_trace) { comm_trace_ = &comm_trace; }

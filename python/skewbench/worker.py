@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import numbers
 from dataclasses import dataclass, field
 
 import torch
@@ -38,6 +39,7 @@ class Mean:
 
     value: object
     codec: str = "none"
+    group: int = 1
 
 
 def describe_value(value: object) -> str:
@@ -164,7 +166,7 @@ class Worker:
                 self._unchanged[name] = state.flatten()[0].item()
         return self._state[name]
 
-    def mean(self, *tensors: Tensor, codec: str = "none") -> Mean:
+    def mean(self, *tensors: Tensor, codec: str = "none", group: int = 1) -> Mean:
         """`yield w.mean(h)` returns the mean of h over all workers, by an all-reduce on any topology.
 
         Several tensors are sent together, and returned as a tuple. They may have any shape, but the type of `x`.
@@ -172,13 +174,18 @@ class Worker:
         Args:
             codec: "bf16" or "int8" rounds the messages and the mean. int8 joins the tensors and shares a scale among
                 256 consecutive values, so a tensor of a very different magnitude needs its own call.
+            group: with a codec, this many consecutive workers add their tensors before rounding.
 
         Raises:
-            Error: for any other codec.
+            Error: for any other codec, or an invalid group.
         """
         if codec not in MEAN_CODECS:
             raise Error(f"w.mean() takes the codecs {', '.join(map(repr, MEAN_CODECS))}, not {codec!r}")
-        return Mean(tensors[0] if len(tensors) == 1 else tensors, codec)
+        if not isinstance(group, numbers.Integral) or group < 1:
+            raise Error(f"w.mean() takes a positive integer as its group, not {group!r}")
+        if group > 1 and codec == "none":
+            raise Error(f"w.mean() needs a codec for group={group}")
+        return Mean(tensors[0] if len(tensors) == 1 else tensors, codec, int(group))
 
     def log(self, name: str, value: Tensor | float) -> None:
         """Logs a number. Each evaluation stores the worker's latest as logged_NAME.

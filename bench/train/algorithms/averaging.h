@@ -65,7 +65,8 @@ class AllReduceMean {
       return;
     }
     if (codec.is_low_precision()) {
-      encoded_.emplace(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(), ctx.encoding());
+      encoded_.emplace(ctx.exchange().transport(), ctx.exchange().placement(), ctx.meter(), ctx.encoding(),
+                       codec.group_size());
       return;
     }
     compressed_.emplace(ctx.exchange(), codec, codec.has_feedback(), ctx.layout(), ctx.exchanged(), ctx.hyper().seed);

@@ -29,6 +29,7 @@ struct Yield {
   int64_t kind = end_of_step;
   int64_t bytes = 0;
   int64_t shapes = 0;  ///< a checksum of its tensors' types and shapes
+  int64_t group_size = 1;
   bool operator==(const Yield&) const = default;
 };
 
@@ -131,8 +132,9 @@ class PythonAlgorithm : public Algorithm {
   }
 
   std::string closing_warning() override {
-    const std::string optimizer = unused_optimizer_warning(), state = unchanged_state_warning();
-    return optimizer.empty() || state.empty() ? optimizer + state : optimizer + "; " + state;
+    std::vector<std::string> warnings = {unused_optimizer_warning(), unchanged_state_warning(), traffic_warning_};
+    std::erase(warnings, "");
+    return fmt::format("{}", fmt::join(warnings, "; "));
   }
 
   PythonProcess* python() override { return &python_; }
@@ -167,7 +169,7 @@ class PythonAlgorithm : public Algorithm {
     on_all_ranks([&] { reply = call(request); });
     const std::vector<Yield> yields = ctx_.collect([&](int) {
       Yield yield;
-      reply >> yield.kind >> yield.bytes >> yield.shapes;
+      reply >> yield.kind >> yield.bytes >> yield.shapes >> yield.group_size;
       return yield;
     });
     const auto other = std::ranges::find_if(yields, [&](const Yield& yield) { return yield != yields.front(); });
@@ -233,16 +235,22 @@ class PythonAlgorithm : public Algorithm {
     if (yield.kind == Yield::mean) return average_with(all_reduces_, count, count);
     using low_precision::NumberType;
     const NumberType type = yield.kind == Yield::bf16_mean ? NumberType::bf16 : NumberType::int8;
-    return average_with(encoded_all_reduces_, {count, type}, low_precision::Encoding(type, count, count));
+    const low_precision::Encoding encoding(type, count, count);
+    const std::tuple key{count, type, yield.group_size};
+    if (traffic_warning_.empty() && !encoded_all_reduces_.contains(key))
+      traffic_warning_ = all_reduce::host_traffic_warning(
+          encoding, yield.group_size, sizeof(T), ctx_.exchange().placement(), ctx_.exchange().communicator().hosts(),
+          settings_.on_device, "w.mean() with group=");
+    return average_with(encoded_all_reduces_, key, encoding, yield.group_size);
   }
 
   /// Takes the all-reduce from the cache, or constructs it there for messages of this format.
-  template <class Cache, class Format>
-  std::string average_with(Cache& cache, const typename Cache::key_type& key, const Format& format) {
+  template <class Cache, class... Format>
+  std::string average_with(Cache& cache, const typename Cache::key_type& key, const Format&... format) {
     exchange::Exchange& exchange = ctx_.exchange();
     if (cache.size() >= kMaxCachedAllReduces) cache.clear();
     auto& all_reduce =
-        cache.try_emplace(key, exchange.transport(), exchange.placement(), ctx_.meter(), format).first->second;
+        cache.try_emplace(key, exchange.transport(), exchange.placement(), ctx_.meter(), format...).first->second;
     const std::vector<double> weights(static_cast<std::size_t>(ctx_.workers()), 1.0 / ctx_.workers());
     return "mean " +
            address(all_reduce.combine(weights, [this](int i) { return reinterpret_cast<const T*>(message(i)); }));
@@ -301,7 +309,9 @@ class PythonAlgorithm : public Algorithm {
   int64_t stride_ = 0;  // of the messages in the outbox
   int channel_ = -1;    // opened at first use, since a large complete graph supports only all-reduce
   std::map<int64_t, all_reduce::AllReduce<T>> all_reduces_;  // by length
-  std::map<std::pair<int64_t, low_precision::NumberType>, all_reduce::EncodedAllReduce<T>> encoded_all_reduces_;
+  std::string traffic_warning_;
+  std::map<std::tuple<int64_t, low_precision::NumberType, int64_t>, all_reduce::EncodedAllReduce<T>>
+      encoded_all_reduces_;
   PythonProcess python_;
 };
 

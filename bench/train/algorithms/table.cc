@@ -149,6 +149,7 @@ std::string check_topology_support(const ChosenAlgorithm& algorithm, const topol
 
 bool supports_codec(const AlgorithmEntry& entry, const codec::Choice& codec) {
   if (codec.is_none()) return true;
+  if (codec.group_size() > 1 && !entry.uses_all_reduce) return false;
   if (entry.codecs == Codecs::differences) return true;
   if (entry.codecs == Codecs::rounded_differences) return codec.is_low_precision();
   if (entry.codecs == Codecs::none || codec.needs_differences()) return false;
@@ -166,7 +167,7 @@ std::string check_codec_support(const AlgorithmEntry& entry, const codec::Choice
   REQUIRE(entry.codecs != Codecs::none, "--codec {}: {} does not support compression; {} do", codec.canonical_name(),
           entry.name, known);
   REQUIRE(supports_codec(entry, codec),
-          "--codec {}: {} does not support it; use bf16 or int8, or one of the algorithms {}", codec.canonical_name(),
+          "--codec {}: {} does not support it; use --codec int8, or one of the algorithms {}", codec.canonical_name(),
           entry.name, known);
   if (codec.is_low_precision()) return "";
   const bool is_difference = entry.codecs == Codecs::differences;

@@ -280,6 +280,9 @@ void check_participation(const Settings& settings, const ChosenAlgorithm& algori
           algorithm.parameters.canonical_name());
   REQUIRE(!settings.hyper.partial_participation || settings.options.text("all-reduce") != "library",
           "--all-reduce library needs all workers in every round, so omit {}", samples ? "fraction" : "--absence");
+  REQUIRE(!settings.hyper.partial_participation || settings.hyper.codec.group_size() == 1,
+          "--codec {} needs all workers in every round, so omit its group or {}", settings.options.text("codec"),
+          samples ? "fraction" : "--absence");
   if (absence == "none") return;
   REQUIRE(algorithm.entry.tolerates_absence,
           "--absence {}: {} has no rule for absent workers; these algorithms have one: {}", absence,

@@ -9,8 +9,10 @@
 #include "bench/train/io/topology_facts.h"
 #include "bench/train/io/user_sources.h"
 #include "bench/train/parsing/checks.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/host_images.h"
 #include "bench/train/tasks/python_task.h"
+#include "comm/all_reduce/encoded_plan.h"
 #include "comm/exchange/reordering.h"
 #include "kernels/device/device.h"
 #include "kernels/products/dnnl_version.h"
@@ -110,6 +112,19 @@ std::string check_samples_per_step(const LoadedCase<T>& run) {
        samples.steps_in(1));
 }
 
+/// Collective. Returns a warning if the codec makes the run send more instead of less.
+template <class T>
+std::string codec_traffic_warning(const LoadedCase<T>& run) {
+  const Settings& settings = run.settings;
+  const codec::Choice& codec = settings.hyper.codec;
+  if (!codec.is_low_precision()) return message_size_warning(settings, run.ctx.layout(), run.ctx.exchanged());
+  if (!uses_all_reduce(settings) || settings.hyper.partial_participation) return "";
+  const std::string option = fmt::format("--codec {}:group=", split_argument(codec.canonical_name()).name);
+  return all_reduce::host_traffic_warning(run.ctx.encoding(), codec.group_size(), sizeof(T),
+                                          run.ctx.exchange().placement(), run.communicator.hosts(), settings.on_device,
+                                          option);
+}
+
 }  // namespace
 
 std::string data_checksum(const CaseData& data) {
@@ -137,7 +152,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
   platform = compare_platforms(own, all);
   if (const std::string order = rank_order_text(all); !order.empty()) platform.facts.emplace_back("rank_order", order);
   has_checkpoints = all.contains("checkpoints");
-  warning = joined_warnings(settings, data, platform, message_size_warning(settings, ctx.layout(), ctx.exchanged()));
+  warning = joined_warnings(settings, data, platform, codec_traffic_warning(*this));
   if (data.python) require_same_task(settings, all.at("initial"), "initial parameters");
   if (settings.preflight) {
     const int64_t message_bytes = ctx.exchanged() * static_cast<int64_t>(sizeof(T));

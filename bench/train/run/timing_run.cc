@@ -88,6 +88,9 @@ void check_can_be_replayed(const Settings& settings, const exchange::Communicato
   REQUIRE(!settings.hyper.absence.any() || settings.hyper.partial_participation,
           "{} does not apply to gossip with --absence {}; train it with --network", option,
           settings.options.text("absence"));
+  REQUIRE(settings.hyper.codec.group_size() == 1,
+          "{} does not apply to the groups of --codec {}; train it with --network", option,
+          settings.options.text("codec"));
 }
 
 std::string time_on_networks(const Settings& settings, const std::vector<std::string>& names,

@@ -102,11 +102,13 @@ TEST(TrainCuda, CodecsMatchTheHost) {
 
 TEST(TrainCuda, LowPrecisionMatchesTheHostOnDoubleTreesAndWithStatistics) {
   NEEDS_DEVICE();
-  for (const char* algorithm : {"double_binary_trees/n5/iid/d_psgd", "double_binary_trees/n5/iid/relaysgd",
-                                "complete/n5/iid/fedavg:every=1,fraction=0.6"}) {
+  for (const auto& [algorithm, codec] : {std::pair{"double_binary_trees/n5/iid/d_psgd", "int4"},
+                                         {"double_binary_trees/n5/iid/relaysgd", "bf16"},
+                                         {"complete/n5/iid/fedavg:every=1,fraction=0.6", "bf16"},
+                                         {"complete/n5/iid/all_reduce_sgd", "int8:group=2"}}) {
     SCOPED_TRACE(algorithm);
     const std::string host =
-        case_of("synthetic:12x12x1,3,60,20/lenet5/batch", algorithm, "/kernels=ref/running-stats=mixed/codec=bf16");
+        case_of("synthetic:12x12x1,3,60,20/lenet5/batch", algorithm, "/kernels=ref/running-stats=mixed/codec=") + codec;
     expect_same_outcome(run(host + "/device=cuda", *exchange::test_communicator()),
                         run(host, *exchange::test_communicator()));
   }

@@ -7,12 +7,15 @@
 #include <algorithm>
 
 #include "bench/train/testing/short_run.h"
+#include "comm/all_reduce/all_reduce.h"
+#include "comm/all_reduce/encoded_all_reduce.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
 namespace {
 
 struct Traffic {
   int64_t collectives = 0, collective_bytes = 0, longest_point_to_point = 0, graphs = 0;
+  int64_t to_other_hosts = 0;  // point to point
 } traffic;
 
 /// The library that MPI_Ineighbor_alltoallw imitates.
@@ -78,6 +81,9 @@ int MPI_Ineighbor_alltoallw(const void* sent, const int sent_counts[], const MPI
 int MPI_Isend(const void* data, int count, MPI_Datatype type, int rank, int tag, MPI_Comm communicator,
               MPI_Request* request) {
   traffic.longest_point_to_point = std::max<int64_t>(traffic.longest_point_to_point, count);
+  int own = 0;
+  PMPI_Comm_rank(communicator, &own);
+  if (own / 2 != rank / 2) traffic.to_other_hosts += count;
   return PMPI_Isend(data, count, type, rank, tag, communicator, request);
 }
 
@@ -110,7 +116,7 @@ TEST(NeighbourCollectives, CarryEverySchemeThatFollowsAGraph) {
                                                        {"double_binary_trees/n9/iid/relaysgd", ""},
                                                        {"exponential_one_peer/n8/iid/sgp", ""},
                                                        {"ring/n7/iid/choco", "/codec=qsgd:estimate=contractive"},
-                                                       {"ring/n7/iid/d_psgd", "/codec=bf16"},
+                                                       {"ring/n7/iid/d_psgd", "/codec=int4"},
                                                        {"double_binary_trees/n7/iid/relaysgd", "/codec=int8"},
                                                        {"complete/n5/iid/gaia", ""}};
   for (const auto& [scheme, options] : cases)
@@ -152,6 +158,32 @@ TEST(NeighbourCollectives, ALibraryThatLosesMessagesIsRejected) {
   }
   library = Library::own;
   EXPECT_EQ(refusal, "this MPI library's neighbour collectives lose messages; use transport mpi");
+}
+
+TEST(AllReduce, SendsThePredictedBytesBetweenHosts) {
+  const exchange::Communicator& world = *exchange::test_communicator();
+  const auto transport = exchange::make_transport(world, Memory(), "mpi");
+  const exchange::Placement placement(/*workers=*/2 * world.size(), world.size(), world.rank());
+  exchange::Meter meter;
+  for (const int64_t count : {960, 96'000}) {  // float32 takes the direct and the hierarchical route
+    const std::vector<float> x(count);
+    const auto busiest_host = [&](auto&& reduction) {
+      traffic = {};
+      reduction.combine(std::vector(placement.workers(), 1.0), [&](int) { return x.data(); });
+      int64_t bytes = traffic.to_other_hosts;
+      MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &bytes, 1, MPI_INT64_T, MPI_SUM, world.host().handle()));
+      MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &bytes, 1, MPI_INT64_T, MPI_MAX, world.handle()));
+      return bytes;
+    };
+    EXPECT_EQ(busiest_host(all_reduce::AllReduce<float>(*transport, placement, meter, count)),
+              all_reduce::plain_host_bytes(placement, world.hosts(), count, 4, /*on_device=*/false));
+    const low_precision::Encoding int8(low_precision::NumberType::int8, count, count);
+    for (const int group_size : {1, 3, 4}) {
+      const all_reduce::EncodedPlan plan(int8, placement.workers(), group_size, 4);
+      EXPECT_EQ(busiest_host(all_reduce::EncodedAllReduce<float>(*transport, placement, meter, int8, group_size)),
+                plan.busiest_host_bytes(placement, world.hosts()));
+    }
+  }
 }
 
 }  // namespace

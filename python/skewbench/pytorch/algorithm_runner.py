@@ -40,8 +40,10 @@ class Message:
 
     def __init__(self, value: object, mean_type: torch.dtype) -> None:
         self.kind = TO_NEIGHBOURS
+        self.group = 1
         if isinstance(value, Mean):
             self.kind = MEAN + MEAN_CODECS.index(value.codec)
+            self.group = value.group
             value = value.value
         self.is_tuple = isinstance(value, (tuple, list))
         self.tensors: list[Tensor] = list(value) if isinstance(value, (tuple, list)) else [value]
@@ -59,7 +61,8 @@ class Message:
         if self.kind == MEAN:
             return f"w.mean({text})"
         if self.kind > MEAN:
-            return f"w.mean({text}, codec={MEAN_CODECS[self.kind - MEAN]!r})"
+            group = f", group={self.group}" if self.group > 1 else ""
+            return f"w.mean({text}, codec={MEAN_CODECS[self.kind - MEAN]!r}{group})"
         return f"({text})" if self.is_tuple else text
 
     def write(self, memory: Tensor) -> None:
@@ -268,10 +271,10 @@ class AlgorithmRunner:
                 record.inboxes.append((worker.senders, inbox(number, read_for_record)))
                 record.checksums.append(worker._output_checksum(message.tensors if message else None))
             if message is None:
-                reply += [END_OF_STEP, 0, 0]
+                reply += [END_OF_STEP, 0, 0, 1]
             else:
                 messages[number] = message
-                reply += [message.kind, message.bytes, zlib.crc32(str(message).encode())]
+                reply += [message.kind, message.bytes, zlib.crc32(str(message).encode()), message.group]
         self._messages = messages
         self._round += 1
         if self._check and not messages:

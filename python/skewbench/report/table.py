@@ -117,7 +117,7 @@ def _network_model_text(grid: Grid) -> str:
 
 def _may_encode_means(config: Mapping[str, str]) -> bool:
     """Whether a run may all-reduce in bf16 or int8. A Python algorithm decides that in each call."""
-    return config.get("codec") in ("bf16", "int8") or ".py@" in config["algorithm"]
+    return config.get("codec", "").startswith(("bf16", "int8")) or ".py@" in config["algorithm"]
 
 
 def _route_text(run: Run) -> str:

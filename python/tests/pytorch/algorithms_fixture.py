@@ -49,7 +49,7 @@ def bf16_all_reduce(w):
 
 
 def int8_all_reduce(w):
-    w.x = w.local_step((yield w.mean(w.gradient(), codec="int8")))
+    w.x = w.local_step((yield w.mean(w.gradient(), codec="int8", group=3)))
 
 
 def everything(w):

@@ -57,9 +57,9 @@ class AgainstBuiltIn(RunTest):
         self.assert_matches("fedavg", "fedavg:every=3", options, 1, 1e-5)
 
     def test_an_encoded_mean_has_the_values_bytes_and_times_of_the_option(self):
-        for codec, ranks in (("bf16", 1), ("int8", 2)):
+        for rule, codec, ranks in (("bf16_all_reduce", "bf16", 1), ("int8_all_reduce", "int8:group=3", 2)):
             options = {**SMALL, "topology": "complete", "weight-decay": "0"}
-            self.assert_matches(f"{codec}_all_reduce", "all_reduce_sgd", options, ranks, 1e-6, codec)
+            self.assert_matches(rule, "all_reduce_sgd", options, ranks, 1e-6, codec)
 
 
 class WithATask(RunTest):

@@ -74,6 +74,8 @@ class NamesAndSizes(TrainTest):
                 ),
                 ("group", "--norm group:0"),
                 ("d_psgd does not support it; .*choco", "--algorithm d_psgd --codec sign"),
+                ("d_psgd does not support it; .*diloco", "--codec int8:group=2"),
+                ("omit its group or fraction", "--algorithm fedavg:fraction=0.5 --codec int8:group=2"),
                 ("sgp does not support it; .*d_psgd", "--algorithm sgp --codec int4"),
                 ("int4 sends differences.*exponential_one_peer", "--codec int4 --topology exponential_one_peer"),
                 ("int4 sends differences.*random:4:3", "--codec int4 --absence random:4:3"),

@@ -1,4 +1,6 @@
-"""Bytes, simulated time and reproducibility of --codec bf16 and int8, and the warning of large messages."""
+"""Bytes, simulated time and reproducibility of --codec bf16, int8 and int4, and the warning of large messages."""
+
+import math
 
 import numpy as np
 
@@ -27,6 +29,17 @@ class Costs(RunTest):
         slice_bytes = 1600 + 7 * 4
         self.assertAlmostEqual(run.recorded["virtual_seconds"][-1].max(), 2 * (1 + 63 * slice_bytes / 1000))
         self.assertEqual(run.mean_route, "direct")
+
+    def test_groups_first_exchange_float32_slices(self):
+        run = self.one_step("all_reduce_sgd", "complete", "int8:group=4")
+        plain, encoded = 4 * 1600, 1600 + 7 * 4
+        sent = 48 * plain + 16 * encoded + 63 * encoded
+        self.assertAlmostEqual(run.recorded["virtual_seconds"][-1].max(), 3 + sent / 1000)
+        np.testing.assert_allclose(run.rows["payload_bytes"][-1].max(), sent, rtol=0.01)
+
+    def test_int4_sends_an_eighth_and_the_scales(self):
+        sent = self.one_step("d_psgd", "ring", "int4").rows["payload_bytes"][-1]
+        np.testing.assert_array_equal(sent, 2 * (LENGTH // 2 + 4 * math.ceil(LENGTH / 256)))
 
     def test_a_sampled_worker_uploads_and_downloads_one_encoded_vector(self):
         run = self.one_step("fedavg:every=1,fraction=0.01", "complete", "bf16")
@@ -66,6 +79,7 @@ class BatchNorm(RunTest):
             ("all_reduce_sgd", "complete", "mixed"),
             ("diloco:every=2,fraction=0.5", "complete", "mixed"),
             ("relaysgd", "double_binary_trees", "mixed"),
+            ("qg_dsgdm_n", "ring", "mixed"),
             ("sgp", "exponential_one_peer", "mixed"),
         ):
             options = shared | {"algorithm": algorithm, "topology": topology, "running-stats": statistics}

@@ -62,7 +62,9 @@ def test_an_extended_run_equals_an_uninterrupted_one(tmp_path, changes):
 
 
 @pytest.mark.parametrize("statistics", ["local", "mixed"])
-@pytest.mark.parametrize("algorithm", ["all_reduce_sgd", "relaysgd", "diloco:every=3", "fedavg:every=3,fraction=0.5"])
+@pytest.mark.parametrize(
+    "algorithm", ["all_reduce_sgd", "d_psgd", "relaysgd", "diloco:every=3", "fedavg:every=3,fraction=0.5"]
+)
 def test_int8_with_batch_norm_resumes_bit_identically(tmp_path, algorithm, statistics):
     changes = {"dataset": "synthetic:12x12x1,4,84,40", "model": "lenet5", "norm": "batch", "codec": "int8"}
     changes |= {"algorithm": algorithm, "running-stats": statistics}
