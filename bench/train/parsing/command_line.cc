@@ -65,8 +65,8 @@ const OptionGroup kOutput = {
       "Do not train, but print the simulated time of every evaluation on each of these networks, such as "
       "gaia,regions,mine.csv."},
      {"trace", "",
-      "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. Not part of the "
-      "case."}}};
+      "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. CPU only. Not part of "
+      "the case."}}};
 
 const OptionGroup kQueries = {
     "Print and exit",
@@ -266,6 +266,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   line.out = given["out"];
   line.variant = given["variant"];
   line.trace = given["trace"];
+  REQUIRE(line.trace.empty() || line.options.text("device") != "cuda",
+          "--trace {} cannot time a GPU; use `nsys profile`, which shows the phases as NVTX ranges", line.trace);
   if (given.contains("time-on")) line.time_on = split_at(',', given["time-on"]);
   for (std::string& network : line.time_on) network = as_listed(network, topology::list_networks());
   REQUIRE(line.time_on.empty() || (line.trace.empty() && given["save-model"] == "none"),

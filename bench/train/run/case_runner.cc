@@ -48,7 +48,7 @@ class TypedCaseRunner : public CaseRunner {
   TypedCaseRunner(const Settings& settings, const std::string& out, const std::string& command_line,
                   const exchange::Communicator& communicator, const CheckpointRules& rules, Progress& progress)
       : settings_(settings), progress_(progress), run_(settings, out, communicator),
-        timers_(run_.ctx.meter().seconds, communicator), measurements_(run_, timers_),
+        timers_(run_.ctx.meter().seconds, communicator, settings.on_device), measurements_(run_, timers_),
         restarts_(out, run_.has_checkpoints, checkpoint_identity(run_), rules, run_.ctx.state(), communicator),
         result_(run_), step_(restarts_.past().costs.step), steps_(run_.trainer.planned_steps()) {
     const std::string sources = run_.user_sources();

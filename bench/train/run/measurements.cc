@@ -47,6 +47,7 @@ EvaluationRow Measurements<T>::take_row(int64_t step, bool full, bool is_last) {
   row.step = step;
   row.epoch = ctx_.samples().epoch_after(step);
   row.full = full;
+  ctx_.memory().wait();  // steps that are still queued must not count as evaluation time
   score_models(row);
   if (is_last && settings_.eval_gossip > 0) score_after_gossip(full);
   gather_counters(row);

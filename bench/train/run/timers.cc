@@ -1,5 +1,7 @@
 #include "bench/train/run/timers.h"
 
+#include <cmath>
+
 #include "comm/exchange/reordering.h"
 
 namespace skewbench::train {
@@ -22,8 +24,9 @@ std::size_t own_column_entry(const exchange::Communicator& communicator) {
 
 void Timers::gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> arrays) const {
   for (const auto& [phase, column] : kPhases) {
+    const bool is_measured = !on_device_ || phase == &exchange::PhaseSeconds::evaluation;
     (row.*column).assign(static_cast<std::size_t>(communicator_.size()), 0);
-    (row.*column).at(own_column_entry(communicator_)) = seconds_.*phase;
+    (row.*column).at(own_column_entry(communicator_)) = is_measured ? seconds_.*phase : std::nan("");
     arrays.push_back(exchange::writable_bytes(row.*column));
   }
   exchange::merge_ranks(communicator_, arrays);
