@@ -18,7 +18,7 @@ namespace skewbench::exchange {
 /// Throws Error with call, file, line and MPI's own text unless `code` is MPI_SUCCESS.
 void check_mpi(int code, const char* call, const char* file, int line);
 
-/// Marks the main thread as inside an MPI call, so that the watchdog can name the call in a hang report.
+/// Marks the main thread as inside an MPI or NCCL call, so that the watchdog can name it in a hang report.
 struct InMpi {
   explicit InMpi(const char* call) : inside(activity.calls) { activity.call.store(call, std::memory_order_relaxed); }
   const ScopeCounter inside;

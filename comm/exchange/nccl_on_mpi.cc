@@ -3,12 +3,16 @@
 //
 // A group synchronises its stream, copies to the host and communicates. The copies back are only queued,
 // so a stream that does not wait for them reads stale data. A communicator must contain either all MPI ranks or one.
+//
+// SKEWBENCH_NCCL_FAULT injects a fault: init_error or round_error on rank 1; init_hang or stream_hang on all ranks.
 #include <cuda_runtime_api.h>
 #include <mpi.h>
 #include <nccl.h>
+#include <unistd.h>
 
 #include <cstddef>
 #include <cstdint>
+#include <cstdlib>
 #include <cstring>
 #include <utility>
 #include <vector>
@@ -34,6 +38,22 @@ struct Operation {
 
 int depth = 0;
 std::vector<Operation> group;
+
+bool has_fault(const char* name) {
+  const char* const fault = std::getenv("SKEWBENCH_NCCL_FAULT");
+  return fault && std::strcmp(fault, name) == 0;
+}
+
+/// Keeps using some processor time, like a wait in CUDA.
+void hang(void*) {
+  while (true) usleep(1000);
+}
+
+/// Returns the result of an operation that has been queued on `stream`.
+ncclResult_t finish_on(cudaStream_t stream) {
+  if (!has_fault("stream_hang")) return ncclSuccess;
+  return cudaLaunchHostFunc(stream, hang, nullptr) == cudaSuccess ? ncclSuccess : ncclUnhandledCudaError;
+}
 
 /// Runs all sends and receives of the group. Messages between two ranks match in call order.
 ncclResult_t run_group() {
@@ -69,7 +89,7 @@ ncclResult_t run_group() {
                         operations[i].stream) != cudaSuccess)
       return ncclUnhandledCudaError;
   }
-  return ncclSuccess;
+  return operations.empty() ? ncclSuccess : finish_on(operations.back().stream);
 }
 
 ncclResult_t add(ncclDataType_t type, const Operation& operation) {
@@ -94,6 +114,8 @@ ncclResult_t ncclGetUniqueId(ncclUniqueId* id) {
 }
 
 ncclResult_t ncclCommInitRank(ncclComm_t* comm, int ranks, ncclUniqueId, int rank) {
+  if (has_fault("init_error") && rank == 1) return ncclUnhandledCudaError;
+  if (has_fault("init_hang")) hang(nullptr);
   int world = 0;
   MPI_Comm_size(MPI_COMM_WORLD, &world);
   if (ranks != 1 && ranks != world) return ncclInvalidArgument;
@@ -135,8 +157,8 @@ const char* ncclGetErrorString(ncclResult_t result) {
 
 const char* ncclGetLastError(ncclComm_t) { return ""; }
 
-ncclResult_t ncclCommGetAsyncError(ncclComm_t, ncclResult_t* error) {
-  *error = ncclSuccess;
+ncclResult_t ncclCommGetAsyncError(ncclComm_t comm, ncclResult_t* error) {
+  *error = has_fault("round_error") && comm->rank == 1 ? ncclRemoteError : ncclSuccess;
   return ncclSuccess;
 }
 
@@ -173,7 +195,7 @@ ncclResult_t ncclAllReduce(const void* from, void* to, std::size_t count, ncclDa
     return ncclRemoteError;
   if (cudaMemcpyAsync(to, host.data(), host.size(), cudaMemcpyHostToDevice, stream) != cudaSuccess)
     return ncclUnhandledCudaError;
-  return ncclSuccess;
+  return finish_on(stream);
 }
 
 }  // extern "C"

@@ -7,6 +7,8 @@
 #include <map>
 #include <set>
 
+#include "comm/exchange/reordering.h"
+#include "kernels/base/partial_file.h"
 #include "kernels/device/device.h"
 
 namespace skewbench::exchange {
@@ -170,15 +172,13 @@ bool prefers_nccl(const Communicator& communicator, Memory memory, const Communi
   return host.size() == communicator.size() && why_no_nccl(communicator, memory).empty();
 }
 
-std::string shared_gpu_error(const std::vector<std::string>& gpus) {
+std::string find_shared_gpu(const Communicator& communicator, std::string (*gpu_id)()) {
+  const auto own_gpu = [&] { return Properties{{"gpu", gpu_id() + " of " + host_name()}}; };
+  const std::vector<std::string> gpus = gather_in_world_order(communicator, own_gpu).at("gpu");
   std::map<std::string, std::size_t> rank_of;
   for (std::size_t rank = 0; rank < gpus.size(); ++rank) {
     const auto [other, is_first] = rank_of.emplace(gpus[rank], rank);
-    if (!is_first)
-      return fmt::format(
-          "NCCL needs one GPU per rank, but ranks {} and {} share {}: start at most as many ranks as GPUs, or use "
-          "transport mpi",
-          other->second, rank, gpus[rank]);
+    if (!is_first) return fmt::format("ranks {} and {} share GPU {}", other->second, rank, gpus[rank]);
   }
   return "";
 }

@@ -112,7 +112,8 @@ bool uses_arena(const std::string& name);
 /// otherwise null. "auto" uses none if every rank is alone on its host.
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name);
 
-/// Collective. Throws on every rank if the transport cannot be used. The communicator must outlive the transport.
+/// Collective. Throws Error on every rank if the transport cannot be used, or std::runtime_error on a rank where
+/// NCCL fails. The communicator must outlive the transport.
 std::unique_ptr<Transport> make_transport(const Communicator& communicator, Memory memory, const std::string& name);
 
 /// The maximum size of a chunk, a multiple of 64. Long messages are split so that mixing can start early and MPI's size
@@ -128,11 +129,11 @@ bool has_nccl();
 /// Collective. Returns why NCCL cannot connect these ranks, or an empty string. All ranks get the same answer.
 std::string why_no_nccl(const Communicator& communicator, Memory memory);
 
-/// Collective. Whether `auto` takes NCCL on GPUs: all ranks are in `host`, and each has its own GPU.
+/// Collective. Whether `auto` takes NCCL on GPUs: all ranks are in `host`, and each has a whole GPU.
 bool prefers_nccl(const Communicator& communicator, Memory memory, const Communicator& host);
 
-/// The part of why_no_nccl() that detects shared GPUs. `gpus` holds the unique name of each rank's GPU.
-std::string shared_gpu_error(const std::vector<std::string>& gpus);
+/// Collective. Returns "ranks 0 and 1 share GPU ..." if two ranks on a host have the same `gpu_id()`, or else "".
+std::string find_shared_gpu(const Communicator& communicator, std::string (*gpu_id)());
 
 // The implementations. `host` contains the ranks that can open each other's memory.
 std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory,

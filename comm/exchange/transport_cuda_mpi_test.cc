@@ -129,8 +129,11 @@ TEST_F(Overlap, NcclHoldsTheQueueOnlyOnceTheMessagesAreAwaited) {
     EXPECT_EQ(transport->progress(), 0);
     EXPECT_EQ(last_of(memory, to.data()), 0) << "the queue has waited for the messages";
   }
+  EXPECT_GT(activity.pending_nccl, 0);
   transport->await();
+  EXPECT_GT(activity.pending_nccl, 0);
   EXPECT_EQ(last_of(memory, to.data()), 7);
+  EXPECT_EQ(activity.pending_nccl, 0) << "a long computation would now time out";
 }
 
 }  // namespace skewbench::exchange::transport_cuda_mpi_test

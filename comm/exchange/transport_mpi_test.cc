@@ -103,13 +103,6 @@ TEST(Transport, RejectsUnsupportedMemory) {
   EXPECT_NE(why_no_nccl(*test_communicator(), Memory()), "");
 }
 
-TEST(Transport, NcclNeedsOneGpuPerRank) {
-  EXPECT_EQ(shared_gpu_error({"GPU 0a of one", "GPU 0b of one", "GPU 0a of two"}), "");
-  EXPECT_EQ(shared_gpu_error({"GPU 0a of one", "GPU 0b of one", "GPU 0a of one", "GPU 0b of one"}),
-            "NCCL needs one GPU per rank, but ranks 0 and 2 share GPU 0a of one: start at most as many ranks as GPUs, "
-            "or use transport mpi");
-}
-
 }  // namespace
 }  // namespace skewbench::exchange
 

@@ -4,54 +4,51 @@
 
 #include <cuda_runtime_api.h>
 #include <nccl.h>
-#include <unistd.h>
 
-#include <array>
 #include <exception>
+#include <stdexcept>
+#include <utility>
 
-#include "comm/exchange/reordering.h"
-#include "kernels/device/cuda_check.h"
+#include "kernels/device/ipc.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::exchange {
 
 namespace {
 
-[[noreturn]] void nccl_failed(const char* call, ncclResult_t result, ncclComm_t comm, const char* file, int line) {
-  const char* detail = ncclGetLastError(comm);
-  const std::string& context = error_context();
-  fail("{} failed: {}{}{} at {}:{}{}{}", call, ncclGetErrorString(result), detail && *detail ? ": " : "",
-       detail ? detail : "", file, line, context.empty() ? "" : ", ", context);
-}
-
-/// Evaluates an NCCL call once and throws if it fails: NCCL_CALL(comm, ncclSend(...)).
-#define NCCL_CALL(comm, ...)                                                                                      \
-  do {                                                                                                            \
-    const ncclResult_t nccl_call_result_ = (__VA_ARGS__);                                                         \
-    if (nccl_call_result_ != ncclSuccess) nccl_failed(#__VA_ARGS__, nccl_call_result_, comm, __FILE__, __LINE__); \
+/// Evaluates an NCCL call once, in a member of NcclTransport, and throws if it fails.
+#define NCCL_CALL(call)          \
+  do {                           \
+    const InMpi in_call_(#call); \
+    check((call), #call);        \
   } while (0)
+
+/// While it exists, the watchdog knows that the device may be waiting for another rank.
+struct PendingWork {
+  PendingWork() { ++activity.pending_nccl; }
+  ~PendingWork() { --activity.pending_nccl; }
+  PendingWork(const PendingWork&) = delete;
+  PendingWork& operator=(const PendingWork&) = delete;
+};
 
 class NcclTransport : public Transport {
  public:
   NcclTransport(const Communicator& communicator, Memory memory)
       : Transport(communicator, memory), exceptions_(std::uncaught_exceptions()) {
+    NCCL_CALL(ncclGetVersion(&version_));
     ncclUniqueId id{};
-    agree(communicator, [&] {
-      if (communicator.rank() == 0) NCCL_CALL(nullptr, ncclGetUniqueId(&id));
-    });
+    if (communicator.rank() == 0) NCCL_CALL(ncclGetUniqueId(&id));
     MPI_CALL(MPI_Bcast(&id, sizeof id, MPI_BYTE, 0, communicator.handle()));
-    // This call blocks until all ranks join, so agree() cannot guard it. An error on one rank must abort the others.
-    NCCL_CALL(nullptr, ncclCommInitRank(&comm_, communicator.size(), id, communicator.rank()));
+    NCCL_CALL(ncclCommInitRank(&comm_, communicator.size(), id, communicator.rank()));
   }
   // Abort during stack unwinding, because the other ranks may never respond.
   ~NcclTransport() override {
+    const InMpi call("ncclCommDestroy");
     if (comm_) (void)(std::uncaught_exceptions() == exceptions_ ? ncclCommDestroy(comm_) : ncclCommAbort(comm_));
   }
 
   std::string name() const override {
-    int version = 0;
-    NCCL_CALL(nullptr, ncclGetVersion(&version));
-    return fmt::format("NCCL {}.{}.{}", version / 10000, version % 10000 / 100, version % 100);
+    return fmt::format("NCCL {}.{}.{}", version_ / 10000, version_ % 10000 / 100, version_ % 100);
   }
 
   void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
@@ -62,7 +59,8 @@ class NcclTransport : public Transport {
     const auto keep = [&](ncclResult_t result) {
       if (first == ncclSuccess) first = result;
     };
-    NCCL_CALL(comm_, ncclGroupStart());
+    NCCL_CALL(ncclGroupStart());
+    const InMpi call("ncclGroupEnd");  // it blocks while it connects new peers
     for (const Message& message : sends)
       keep(ncclSend(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_,
                     stream_.get()));
@@ -70,54 +68,61 @@ class NcclTransport : public Transport {
       keep(ncclRecv(message.data, static_cast<std::size_t>(message.bytes), ncclInt8, message.rank, comm_,
                     stream_.get()));
     keep(ncclGroupEnd());
-    if (first != ncclSuccess) nccl_failed("a round of ncclSend and ncclRecv", first, comm_, __FILE__, __LINE__);
+    check(first, "a round of ncclSend and ncclRecv");
     done_.record(stream_.get());
-    is_in_flight_ = true;
+    in_flight_ = std::make_shared<PendingWork>();
   }
 
   int64_t progress() override {
-    if (!is_in_flight_) return kWhole;
+    if (!in_flight_) return kWhole;
     ncclResult_t state = ncclSuccess;
-    NCCL_CALL(comm_, ncclCommGetAsyncError(comm_, &state));
-    if (state != ncclSuccess) nccl_failed("a round of ncclSend and ncclRecv", state, comm_, __FILE__, __LINE__);
-    is_in_flight_ = !done_.has_completed();
-    return is_in_flight_ ? 0 : kWhole;
+    NCCL_CALL(ncclCommGetAsyncError(comm_, &state));
+    check(state, "a round of ncclSend and ncclRecv");
+    if (done_.has_completed()) in_flight_ = nullptr;
+    return in_flight_ ? 0 : kWhole;
   }
   bool release() override { return progress() == kWhole; }
   std::vector<PendingMessage> missing() const override { return {}; }  // the device waits, not the host
 
   void sum_over_ranks(void* values, int64_t count, ScalarType type) override {
     const ncclDataType_t datatype = type == ScalarType::f32 ? ncclFloat32 : ncclFloat64;
-    NCCL_CALL(comm_, ncclAllReduce(values, values, static_cast<std::size_t>(count), datatype, ncclSum, comm_,
-                                   memory().queue().stream()));
+    NCCL_CALL(ncclAllReduce(values, values, static_cast<std::size_t>(count), datatype, ncclSum, comm_,
+                            memory().queue().stream()));
+    keep_until_synchronised(std::make_shared<PendingWork>());
   }
 
  private:
   // The queue waits for the messages, the host does not.
   void end_overlap() override {
-    if (progress() != kWhole) done_.make_stream_wait(memory().queue().stream());
-    is_in_flight_ = false;
+    if (progress() == kWhole) return;
+    done_.make_stream_wait(memory().queue().stream());
+    keep_until_synchronised(std::move(in_flight_));
+  }
+
+  /// Work on the queue is known to be complete only when the host has next waited for the queue.
+  void keep_until_synchronised(std::shared_ptr<PendingWork> work) {
+    memory().queue().defer_check(&activity.pending_nccl, [work] {});
+  }
+
+  /// NCCL may fail on this rank alone. So this throws no Error, which callers may take to be the same on all ranks.
+  void check(ncclResult_t result, std::string_view call) {
+    if (result == ncclSuccess) return;
+    std::string text = fmt::format("{} failed: {}", call.substr(0, call.find('(')), ncclGetErrorString(result));
+    if (const char* detail = ncclGetLastError(comm_); detail && *detail) text += fmt::format(": {}", detail);
+    if (!error_context().empty()) text += ", " + error_context();
+    // Otherwise, freeing device memory on the way to main() would wait for NCCL's kernels.
+    if (comm_) (void)ncclCommAbort(std::exchange(comm_, nullptr));
+    in_flight_ = nullptr;
+    throw std::runtime_error(fmt::format("{} ({})", text, kNcclRemedies));
   }
 
   ncclComm_t comm_ = nullptr;
+  int version_ = 0;
   int exceptions_;  // uncaught exceptions at construction
   device::OwnedStream stream_;
   device::Event ready_, done_;
-  bool is_in_flight_ = false;  // work queued now might not see the messages
+  std::shared_ptr<PendingWork> in_flight_;  // set while work queued now might not see the messages
 };
-
-/// Returns a name for the selected GPU that is unique across hosts.
-std::string gpu_name() {
-  int index = 0;
-  cudaDeviceProp properties{};
-  CUDA_CALL(cudaGetDevice(&index));
-  CUDA_CALL(cudaGetDeviceProperties(&properties, index));
-  std::array<char, 256> host{};
-  gethostname(host.data(), host.size() - 1);
-  std::string name = "GPU ";
-  for (const char byte : properties.uuid.bytes) name += fmt::format("{:02x}", static_cast<unsigned char>(byte));
-  return name + " of " + host.data();
-}
 
 }  // namespace
 
@@ -129,8 +134,9 @@ std::string why_no_nccl(const Communicator& communicator, Memory memory) {
   (void)ncclGetVersion(&version);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &version, 1, MPI_INT, MPI_MIN, communicator.handle()));
   if (version == 0) return "NCCL is not installed";
-  const auto own_gpu = [] { return Properties{{"gpu", gpu_name()}}; };
-  return shared_gpu_error(gather_in_world_order(communicator, own_gpu).at("gpu"));
+  const std::string shared = find_shared_gpu(communicator, device::pci_bus_id);
+  if (shared.empty()) return "";
+  return fmt::format("NCCL needs a whole GPU per rank, but {}; use transport staged", shared);
 }
 
 std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory) {

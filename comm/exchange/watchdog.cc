@@ -116,14 +116,16 @@ void Activity::answer(std::vector<PendingMessage> missing) {
 
 /// The state of the main thread, as sampled by the watchdog.
 struct Watchdog::Snapshot {
-  uint64_t waits = 0, calls = 0;
+  uint64_t waits = 0, calls = 0, device_waits = 0;
   std::string_view call;
+  bool has_pending_nccl = false;
   std::vector<PendingMessage> missing{};
   std::optional<int64_t> tcp_bytes{};  ///< only sampled in a long wait or call
 
   bool is_waiting() const { return waits % 2 == 1; }
   /// MPI_Test does not count, because it never blocks.
   bool is_in_call() const { return !is_waiting() && calls % 2 == 1 && !call.starts_with("MPI_Test"); }
+  bool involves_nccl() const { return has_pending_nccl || (is_in_call() && call.starts_with("nccl")); }
   int64_t bytes() const {
     int64_t sum = 0;
     for (const PendingMessage& message : missing) sum += message.bytes;
@@ -132,14 +134,17 @@ struct Watchdog::Snapshot {
   /// Whether there has been no observable progress since `last`.
   bool is_stuck_since(const Snapshot& last) const {
     if (tcp_bytes && last.tcp_bytes && *tcp_bytes - *last.tcp_bytes >= kMinTcpBytes) return false;
-    if (!is_waiting()) return is_in_call() && calls == last.calls;
+    if (is_in_call()) return calls == last.calls;
+    if (!is_waiting())
+      return has_pending_nccl && waits == last.waits && calls == last.calls && device_waits == last.device_waits;
     return waits == last.waits && (missing.empty() || last.missing.empty() || bytes() == last.bytes());
   }
 };
 
 /// Samples the main thread. If it is waiting, requests its list of pending messages.
 Watchdog::Snapshot Watchdog::sample(bool always_query, const Snapshot& last) const {
-  Snapshot snapshot{activity.waits, activity.calls, activity.call.load()};
+  Snapshot snapshot{activity.waits, activity.calls, device::HostWait::count, activity.call.load(),
+                    activity.pending_nccl > 0};
   if (snapshot.is_stuck_since(last)) snapshot.tcp_bytes = delivered_tcp_bytes();
   if (!snapshot.is_waiting() || !(always_query || snapshot.waits == last.waits)) return snapshot;
   activity.report_requested = true;
@@ -160,11 +165,14 @@ void Watchdog::report(const Snapshot& snapshot, double seconds, bool is_timeout)
     text += snapshot.missing.empty() ? "waits for messages" : describe(snapshot.missing);
   } else if (snapshot.is_in_call()) {
     text += fmt::format("waits in {}", snapshot.call.substr(0, snapshot.call.find('(')));
+  } else if (snapshot.has_pending_nccl && seconds > 0) {
+    text += "waits for NCCL on the GPU";
   } else if (is_saving()) {
     text += "waits for a checkpoint or result to be written";
   } else {
     text += "is computing, not waiting";
   }
+  if (snapshot.involves_nccl() && seconds > 0) text += fmt::format(" ({})", kNcclRemedies);
   if (seconds >= 1 || is_timeout) text += fmt::format(", for {:.3g} s", seconds);
   text += is_timeout ? ": timed out\n" : "\n";
   if (write(STDERR_FILENO, text.data(), text.size()) < 0) {

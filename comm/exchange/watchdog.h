@@ -1,6 +1,6 @@
 // The polling loop in which a rank waits for messages, and the watchdog thread that reports hangs.
 //
-// Once a second the watchdog checks whether the main thread is still in the same wait or MPI call.
+// Once a second the watchdog checks whether the main thread is still in the same wait, MPI call or NCCL call.
 // It makes no MPI calls itself. Ranks that make progress notify all others (progress_beacon.h),
 // so a long computation is not a hang. After `timeout` seconds without a byte or a notification,
 // the watchdog prints a report and exits with kTimeoutExitCode. The launcher then terminates the other ranks.
@@ -10,6 +10,9 @@
 //   train: rank 0, step 412: is computing, not waiting
 //
 // The rank then exits, unless it can write a checkpoint. For that it gets at least kTimeout, unless it hangs.
+//
+// NCCL waits on the device, and can then block any CUDA call, even a kernel launch. So while NCCL has work pending,
+// a rank makes progress only if it enters or leaves such a wait or call, or a wait for the device.
 //
 // The main thread publishes its state in atomics. On request, it lists its pending messages between two polls.
 #pragma once
@@ -36,12 +39,18 @@ struct PendingMessage {
 constexpr int kTimeoutExitCode = 124;  ///< exit code after a timeout, as in timeout(1)
 constexpr double kTimeout = 600;       ///< seconds
 
+/// Part of every message about an error or a hang in NCCL.
+constexpr char kNcclRemedies[] =
+    "set NCCL_DEBUG=WARN for details; try NCCL_P2P_DISABLE=1, or avoid NCCL with --exchange staged, "
+    "in bench comm --transports staged";
+
 /// The main thread's current state. Only the main thread writes it, except for the requests.
 /// Relaxed ordering suffices for a report.
 struct Activity {
   std::atomic<int64_t> step{-1};              ///< training step or benchmark round
-  std::atomic<const char*> call{""};          ///< source text of the last MPI call
+  std::atomic<const char*> call{""};          ///< source text of the last MPI or NCCL call
   std::atomic<uint64_t> calls{0}, waits{0};   ///< count entries and exits, so odd means inside
+  std::atomic<int> pending_nccl{0};           ///< above 0 while NCCL work on the device is not known to be complete
   std::atomic<bool> report_requested{false};  ///< the watchdog requests the pending messages
   std::atomic<bool> can_checkpoint{false};    ///< the main thread polls `stop_requested`
   std::atomic<bool> stop_requested{false};    ///< SIGTERM or SIGINT has arrived

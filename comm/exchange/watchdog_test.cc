@@ -75,6 +75,19 @@ TEST(Watchdog, ProgressAndComputationPreventATimeout) {
   EXPECT_EXIT(crawl(), testing::ExitedWithCode(0), "");
 }
 
+TEST(Watchdog, WithNcclPendingOnlyFinishedWaitsAreProgress) {
+  const auto work_then_hang = [] {
+    Rank rank(0.4);
+    ++activity.pending_nccl;
+    for (activity.step = 0; activity.step < 100; ++activity.step) {
+      const device::HostWait waiting;
+      usleep(10'000);
+    }
+    sleep(60);
+  };
+  EXPECT_EXIT(work_then_hang(), testing::ExitedWithCode(kTimeoutExitCode), "step 100: waits for NCCL on the GPU");
+}
+
 enum class Direction { in, out };
 
 /// Stays in one wait or MPI call for 2 s, while a TCP connection to another process carries `bytes` every 50 ms.

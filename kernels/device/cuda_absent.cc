@@ -22,6 +22,8 @@ void release(void*) noexcept {}
 int64_t releases() { fail_without_cuda(); }
 int64_t free_bytes() { fail_without_cuda(); }
 IpcAddress export_memory(const void*) { fail_without_cuda(); }
+std::string uuid() { fail_without_cuda(); }
+std::string pci_bus_id() { fail_without_cuda(); }
 void* allocate_pinned(int64_t) { fail_without_cuda(); }
 void release_pinned(void*) noexcept {}
 void copy_to_device(void*, const void*, int64_t, Stream) { fail_without_cuda(); }

@@ -60,6 +60,14 @@ int attribute_or(cudaDeviceAttr attribute, int fallback) {
   return fallback;
 }
 
+cudaDeviceProp cuda_properties() {
+  int index = 0;
+  cudaDeviceProp prop{};
+  CUDA_CALL(cudaGetDevice(&index));
+  CUDA_CALL(cudaGetDeviceProperties(&prop, index));
+  return prop;
+}
+
 /// Returns 75 for compute capability 7.5.
 int architecture() {
   return 10 * attribute_or(cudaDevAttrComputeCapabilityMajor, 8) + attribute_or(cudaDevAttrComputeCapabilityMinor, 0);
@@ -131,11 +139,20 @@ void select(int index) {
   CUDA_CALL(cudaSetDevice(index % count()));
 }
 
+std::string uuid() {
+  const cudaDeviceProp prop = cuda_properties();
+  std::string text;
+  for (const char byte : prop.uuid.bytes) text += fmt::format("{:02x}", static_cast<unsigned char>(byte));
+  return text;
+}
+
+std::string pci_bus_id() {
+  const cudaDeviceProp prop = cuda_properties();
+  return fmt::format("{:04x}:{:02x}:{:02x}", prop.pciDomainID, prop.pciBusID, prop.pciDeviceID);
+}
+
 Properties properties() {
-  int index = 0;
-  cudaDeviceProp prop{};
-  CUDA_CALL(cudaGetDevice(&index));
-  CUDA_CALL(cudaGetDeviceProperties(&prop, index));
+  const cudaDeviceProp prop = cuda_properties();
   return {prop.name,
           prop.major,
           prop.minor,

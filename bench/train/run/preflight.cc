@@ -19,6 +19,7 @@
 #include "kernels/base/compare.h"
 #include "kernels/base/names.h"
 #include "kernels/base/partial_file.h"
+#include "kernels/device/ipc.h"
 
 namespace skewbench::train {
 namespace {
@@ -170,10 +171,10 @@ std::string preflight(const Settings& settings, const partitions::Dataset& datas
   REQUIRE(platform.warning.empty(),
           "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
   const int64_t free = require_space(out, bytes_in_checkpoint(training.state()), communicator);
-  // --exchange auto would fall back silently.
+  // --exchange auto would fall back silently. It may do so for MIG instances, which have their own UUIDs.
   if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {
-    const std::string reason = exchange::why_no_nccl(communicator, training.memory());
-    REQUIRE(reason.empty(), "{}", reason);
+    const std::string shared = exchange::find_shared_gpu(communicator, device::uuid);
+    REQUIRE(shared.empty(), "{}; start one rank per GPU, or pass --exchange staged", shared);
   }
   return fmt::format("{} rank{} on {} host{}, same program and data; {}; {} free", communicator.size(),
                      communicator.size() == 1 ? "" : "s", hosts, hosts == 1 ? "" : "s",

@@ -68,6 +68,7 @@ constexpr EnvironmentVariable kVariables[] = {
      [](const std::string& t, Settings& s) { return parse(t, s.devices) && (s.devices == 0 || s.devices == 1); }},
     {"SKEWBENCH_CUDA_SHARED_DEVICE", "0 or 1",
      [](const std::string& t, Settings& s) { return parse_switch(t, s.shared_device); }},
+    {"SKEWBENCH_CUDA_MIG", "0 or 1", [](const std::string& t, Settings& s) { return parse_switch(t, s.mig); }},
     {"SKEWBENCH_CUDA_CAPABILITY", "a compute capability up to 8.0, such as 7.5",
      [](const std::string& t, Settings& s) { return parse_version(t, s.capability) && s.capability <= 8000; }},
     {"SKEWBENCH_CUDA_DRIVER", "a CUDA version such as 12.4",

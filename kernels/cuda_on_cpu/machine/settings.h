@@ -18,6 +18,7 @@ struct Settings {
   int devices = 1;                            ///< SKEWBENCH_CUDA_DEVICES: 0 or 1
   /// SKEWBENCH_CUDA_SHARED_DEVICE: all processes see one device, otherwise each has its own.
   bool shared_device = false;
+  bool mig = false;        ///< SKEWBENCH_CUDA_MIG: the devices of all processes have one PCI bus ID
   int capability = 8000;   ///< SKEWBENCH_CUDA_CAPABILITY as 1000 major + 10 minor
   int driver = 0;          ///< SKEWBENCH_CUDA_DRIVER as 1000 major + 10 minor; 0: same as the runtime
   double watchdog_s = 60;  ///< SKEWBENCH_CUDA_WATCHDOG: CPU time limit per block

@@ -51,8 +51,9 @@ cudaDeviceProp all_properties() {
   cudaDeviceProp p;
   std::memset(&p, 0, sizeof p);
   std::snprintf(p.name, sizeof p.name, "CUDA on the CPU (translated PTX, no GPU)");
-  const pid_t owner = settings().shared_device ? 0 : getpid();  // NCCL and others identify devices by UUID
+  const pid_t owner = settings().shared_device ? 0 : getpid();
   std::memcpy(p.uuid.bytes, &owner, sizeof owner);
+  p.pciDomainID = settings().mig ? 0 : owner;
   p.totalGlobalMem = device_bytes_total();
   p.multiProcessorCount = 108;
   p.l2CacheSize = 40 << 20;

@@ -69,6 +69,14 @@ cudaError_t cudaStreamWaitEvent(cudaStream_t stream, cudaEvent_t event, unsigned
   return finish(cudaSuccess);
 }
 
+cudaError_t cudaLaunchHostFunc(cudaStream_t stream, cudaHostFn_t function, void* data) {
+  ENTER_CALL();
+  if (!is_stream(stream)) return finish(cudaErrorInvalidResourceHandle);
+  RETURN_IF_FAILED(prohibit_in(stream, cudaErrorNotSupported));  // CUDA allows it in a graph
+  enqueue(stream, [=] { function(data); });
+  return finish(cudaSuccess);
+}
+
 cudaError_t cudaEventCreate(cudaEvent_t* event) {
   ENTER_CALL();
   if (event == nullptr) return finish(cudaErrorInvalidValue);

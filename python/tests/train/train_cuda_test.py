@@ -1,11 +1,16 @@
 """Tests --device cuda end to end with BUILD/cuda_on_cpu/bin/train, whose kernels run on the CPU."""
 
+import re
+
 import h5py
 import numpy as np
 import pytest
 
 from skewbench.hdf5_file import read_attributes
+from skewbench.launch import launch
 from skewbench.paths import BUILD
+from skewbench.results.results_file import read_run
+from tests.fixture import capture
 from tests.train.helpers import TRAIN, TrainTest, words
 
 UNCHECKED = {"SKEWBENCH_CUDA_CHECKS": "0"}
@@ -73,6 +78,13 @@ class Runs(CudaTest):
             self.assertEqual([key for key in BITS if others[key] != bits[key]], [], f"{ranks} ranks, {exchange}")
             self.assertRegex(environment["exchange"], f"^{name}")
 
+    def test_only_the_whole_run_and_its_evaluations_are_timed(self):
+        self.run_train(*words(SMALL), "--out", str(self.folder / "x.h5"), ranks=2, environment=UNCHECKED)
+        rows = read_run(self.folder / "x.h5").rows
+        timed = {name for name in rows if name.startswith("seconds_") and np.isfinite(rows[name]).any()}
+        self.assertEqual(timed, {"seconds_total", "seconds_evaluation"})
+        self.refuse("--trace .* cannot time a GPU", {"trace": str(self.out / "x.json")}, ranks=1)
+
     def test_precision_selects_the_version_of_its_name(self):
         found = {name: self.result({"precision": name}, 1)[0]["trajectory"] for name in ("fp32", "3xtf32", "tf32")}
         self.assertEqual(len(set(found.values())), 3)
@@ -129,6 +141,25 @@ class Runs(CudaTest):
 
 
 @pytest.mark.cuda
+@pytest.mark.parametrize(
+    ("fault", "options", "expected"),
+    [
+        ("init_error", "", "rank 1: ncclCommInitRank failed"),
+        ("round_error", "", "rank 1: a round of ncclSend and ncclRecv failed"),
+        ("init_hang", "--timeout 4", "waits in ncclCommInitRank"),
+        ("stream_hang", "--timeout 4", "waits for NCCL"),
+        ("stream_hang", "--timeout 4 --algorithm all_reduce_sgd --all-reduce library", "waits for NCCL"),
+    ],
+)
+def test_a_fault_in_nccl_ends_the_run_and_names_the_remedies(fault, options, expected, tmp_path):
+    program = [CudaTest.program, *words(SMALL), *options.split(), "--exchange=nccl", "--out", tmp_path / "x.h5"]
+    command = launch.find_launcher(CudaTest.program).start(program, 2, bind=False)
+    code, output = capture(command, env=launch.environment() | UNCHECKED | {"SKEWBENCH_NCCL_FAULT": fault})
+    assert code != 0
+    assert re.search(f"{expected}.*NCCL_DEBUG=WARN.*--exchange staged", output), output
+
+
+@pytest.mark.cuda
 class Refusals(CudaTest):
     def test_no_device(self):
         self.refuse("--device cuda: there is no CUDA device", {}, SKEWBENCH_CUDA_DEVICES="0")
@@ -152,12 +183,12 @@ class Refusals(CudaTest):
             SKEWBENCH_CUDA_MEMORY="20000",
         )
 
-    def test_two_ranks_on_one_gpu_with_nccl(self):
-        self.refuse(
-            "NCCL needs one GPU per rank, but ranks 0 and 1 share GPU",
-            {"exchange": "nccl"},
-            SKEWBENCH_CUDA_SHARED_DEVICE="1",
-        )
+    def test_two_ranks_on_one_gpu_fail_the_preflight(self):
+        self.refuse("ranks 0 and 1 share GPU", {"preflight": ""}, SKEWBENCH_CUDA_SHARED_DEVICE="1")
+
+    def test_mig_instances_cannot_use_nccl_but_pass_the_preflight(self):
+        self.refuse("a whole GPU per rank, but ranks 0 and 1 share", {"exchange": "nccl"}, SKEWBENCH_CUDA_MIG="1")
+        self.result({"preflight": ""}, 2, SKEWBENCH_CUDA_MIG="1")
 
     def test_graph_and_stream_options(self):
         self.refuse("--cuda-graph must be on or off, not yes", {"cuda-graph": "yes"}, ranks=1)
