@@ -135,7 +135,7 @@ def _train(
 
 
 def _print_estimate(trials: list[training.Trial], runner: Runner) -> None:
-    parallel = min(len(trials), runner.settings.jobs, launch.cores())
+    parallel = min(len(trials), runner.settings.jobs or 1, launch.cores())
     seconds = training.core_seconds(trials) / parallel
     say(f"Runs to train: {len(trials)}, {parallel} at a time.")
     say(f"Their full sample budgets would take roughly {duration(seconds)}.")

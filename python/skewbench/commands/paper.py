@@ -56,7 +56,7 @@ def run(
     smoke: bool,
     variant: str,
     tune: bool,
-    jobs: int,
+    jobs: int | None,
     ranks: int | None,
     only: str,
     overrides: list[str],
@@ -72,7 +72,7 @@ def run(
         raise click.UsageError("--smoke has no variants; give only one of --smoke and --variant")
     if cluster and store:
         raise click.UsageError("--store needs finished runs; give it without --cluster when the jobs have ended")
-    if cluster and (ranks or jobs > 1):
+    if cluster and (ranks or jobs not in (None, 1)):
         raise click.UsageError("--ranks and --jobs are for this machine; with --cluster, its file sets them")
     table = published.load_table(name)
     name = table.name

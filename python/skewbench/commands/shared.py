@@ -97,7 +97,9 @@ def check_overrides(_context: click.Context, _option: click.Parameter, texts: tu
     return overrides
 
 
-jobs = click.option("--jobs", type=POSITIVE, default=1, metavar="N", help="Number of runs to execute in parallel. [1]")
+jobs = click.option(
+    "--jobs", type=POSITIVE, metavar="N", help="Number of runs to execute in parallel. [1, or enough to use all GPUs]"
+)
 jobs_on_all_cores = click.option(
     "--jobs", type=POSITIVE, metavar="N", help="Number of runs to execute in parallel. [one per core]"
 )

@@ -60,7 +60,7 @@ def command() -> None:
 @shared.dry_run
 def run(
     file: str,
-    jobs: int,
+    jobs: int | None,
     ranks: int | None,
     only: str,
     overrides: list[str],
@@ -108,7 +108,7 @@ def status(file: str, only: str, overrides: list[str]) -> None:
     metavar="N",
     help="Append a [tune] table to a file without one. Its trials validate on N held-out training samples.",
 )
-def tune(file: str, jobs: int, ranks: int | None, only: str, overrides: list[str], holdout: int | None) -> None:
+def tune(file: str, jobs: int | None, ranks: int | None, only: str, overrides: list[str], holdout: int | None) -> None:
     """Tune the learning rate of each case of a sweep.
 
     The file's [tune] table describes the search. The learning rates go to NAME.rates.toml beside the file, and

@@ -38,7 +38,7 @@ LOG_INTERVAL_SECONDS = 10  # minimum time between progress lines in a log
 class Settings:
     """How the runner starts cases. `ranks` and `timeout` override those of a sweep file."""
 
-    jobs: int = 1  # runs to execute in parallel
+    jobs: int | None = 1  # runs to execute in parallel; None: one on the CPU, or enough to use all GPUs
     ranks: int | None = None
     timeout: float | None = None  # seconds per case
     again: str | None = None  # outdated results are replaced if their case matches this pattern
@@ -105,7 +105,7 @@ class Runner:
         self.signal = 0
         self.failures = 0
         self._has_seen_ctrl_c = False
-        self._jobs: dict[int, RunningTask] = {}  # by slot, from 0 to settings.jobs - 1
+        self._jobs: dict[int, RunningTask] = {}  # by slot, from 0 to _parallel_jobs() - 1
         self._waiting: list[Task] = []
         self._outcomes: list[Outcome] = []
         self._cases_resumed = 0.0  # the work that the ended jobs found in their checkpoints
@@ -141,7 +141,7 @@ class Runner:
         """Prints the launch command of each task, and starts nothing."""
         self._check_gpus(tasks)
         for number, task in enumerate(tasks):
-            print(shlex.join(self._command(task, slot=number % self.settings.jobs, dry_run=True)))
+            print(shlex.join(self._command(task, slot=number % self._parallel_jobs(task), dry_run=True)))
         note_named_builds([task.case for task in tasks])
 
     def run(self, tasks: list[Task]) -> list[Outcome]:
@@ -186,9 +186,20 @@ class Runner:
         return self.settings.again is not None and re.search(self.settings.again, name) is not None
 
     def _check_gpus(self, tasks: list[Task]) -> None:
-        jobs = self.settings.jobs
+        jobs = self.settings.jobs or 1
         if jobs > 1 and any(task.case.on_device for task in tasks) and 0 < launch.gpus() < jobs:
             raise Error(f"--jobs {jobs} needs a GPU for each job, but only {launch.gpus()} can be seen")
+
+    def _parallel_jobs(self, task: Task) -> int:
+        """Returns the number of equal slots into which the machine is divided while this task runs."""
+        if task.is_timed:
+            return 1
+        if self.settings.jobs:
+            return self.settings.jobs
+        if not task.case.on_device:
+            return 1
+        ranks = task.case.ranks or self.settings.ranks or task.ranks or 1
+        return max(1, launch.gpus() // ranks)
 
     def _command(self, task: Task, slot: int, dry_run: bool = False) -> list[str]:
         """Returns the launch command. Only a case that has all cores to itself is pinned to them."""
@@ -198,7 +209,7 @@ class Runner:
             case.build = self._driver_copy
         if self._may_replace(case.name) or (task.again and case.runs_user_code):
             case.options = {"if-changed": "restart"} | case.options
-        parallel_jobs = 1 if task.is_timed else self.settings.jobs
+        parallel_jobs = self._parallel_jobs(task)
         threads = int(case.options.get("threads") or 1)
         available = launch.default_ranks(case.on_device, threads)
         ranks_per_job = max(1, available // parallel_jobs)
@@ -207,14 +218,13 @@ class Runner:
             default = min(default, ranks_per_job)
         ranks = case.ranks or min(self.settings.ranks or default, int(case.config["workers"]))
         bind = parallel_jobs == 1 and ranks * threads >= launch.cores()
-        launcher = launch.find_launcher(case.train_for_launcher(dry_run))
-        command = launcher.start(case.program(task.folder), ranks, bind, threads)
+        program = case.program(task.folder)
         if case.on_device and parallel_jobs > 1:
             visible = os.environ.get("CUDA_VISIBLE_DEVICES")
             devices = visible.split(",") if visible else list(map(str, range(available)))
             own_devices = ",".join(devices[slot * ranks_per_job : (slot + 1) * ranks_per_job])
-            return ["env", f"CUDA_VISIBLE_DEVICES={own_devices}", *command]
-        return command
+            program = ["env", f"CUDA_VISIBLE_DEVICES={own_devices}", *program]  # srun would overwrite an outer value
+        return launch.find_launcher(case.train_for_launcher(dry_run)).start(program, ranks, bind, threads)
 
     def _work(self, bars: Bars) -> None:
         next_check = 0.0
@@ -279,12 +289,13 @@ class Runner:
         return job.attempt.has_exited() or job.attempt.seconds > self._timeout(job.task)
 
     def _has_room_for(self, task: Task) -> bool:
-        """A timed case runs alone. So does a case that two tasks need: the second then finds the result."""
+        """Tasks with slots of different sizes take turns. So do two of one case: the second then finds the result."""
+        slots = self._parallel_jobs(task)
         running = [job.task for job in self._jobs.values()]
         for other in running:
-            if task.is_timed or other.is_timed or other.case.name == task.case.name:
+            if self._parallel_jobs(other) != slots or other.case.name == task.case.name:
                 return False
-        return len(running) < self.settings.jobs
+        return len(running) < slots
 
     def _start(self, task: Task) -> None:
         outcome = current_task.checked(task.case, sweep_cases.find_case(task.folder, task.case))
@@ -292,7 +303,7 @@ class Runner:
         if not is_replaced and not self.is_due(outcome):  # an earlier or a concurrent runner has taken it
             self._report(task, outcome, seconds=0)
             return
-        slot = min(set(range(self.settings.jobs)) - set(self._jobs))
+        slot = min(set(range(self._parallel_jobs(task))) - set(self._jobs))
         try:
             task.folder.mkdir(parents=True, exist_ok=True)
             if outcome.complete:

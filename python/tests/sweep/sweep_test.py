@@ -219,11 +219,11 @@ def launch_lines(work, monkeypatch, capsys):
     monkeypatch.setattr(mpi_launcher, "owns_cpuset", lambda: True)
     work.write("[[grid]]\nseed = [1, 2, 3]\n")
 
-    def lines(jobs, device="host"):
+    def lines(jobs, device="host", ranks=None):
         cases = expand(sweep_file.load(work.file)).cases
         for case in cases:
             case.config["device"] = device
-        Runner(Settings(jobs)).print_commands([Task(case, work.results) for case in cases])
+        Runner(Settings(jobs)).print_commands([Task(case, work.results, ranks) for case in cases])
         return capsys.readouterr().out
 
     return lines
@@ -231,14 +231,18 @@ def launch_lines(work, monkeypatch, capsys):
 
 def test_jobs_share_the_cores_and_are_not_pinned(launch_lines):
     pattern = r"-np (\d+) .*--bind-to (\w+)"
-    assert re.findall(pattern, launch_lines(jobs=1)) == [("8", "core")] * 3
+    assert re.findall(pattern, launch_lines(jobs=None)) == [("8", "core")] * 3
     assert re.findall(pattern, launch_lines(jobs=3)) == [("2", "none")] * 3
     assert re.findall(pattern, launch_lines(jobs=9)) == [("1", "none")] * 3
 
 
 def test_each_job_has_gpus_of_its_own(launch_lines):
-    found = re.findall(r"CUDA_VISIBLE_DEVICES=(\S+) \S+ -np 1 ", launch_lines(jobs=2, device="cuda"))
-    assert found == ["4,5", "6,7", "4,5"]
+    def ranks_and_gpus(**options):
+        return re.findall(r"-np (\d) .* CUDA_VISIBLE_DEVICES=(\S+)", launch_lines(device="cuda", **options))
+
+    assert ranks_and_gpus(jobs=None) == [("1", "4"), ("1", "5"), ("1", "6")]
+    assert ranks_and_gpus(jobs=None, ranks=2) == [("2", "4,5"), ("2", "6,7"), ("2", "4,5")]
+    assert ranks_and_gpus(jobs=2) == [("1", "4,5"), ("1", "6,7"), ("1", "4,5")]
     with pytest.raises(Error, match="--jobs 5 needs a GPU for each job, but only 4"):
         launch_lines(jobs=5, device="cuda")
 
