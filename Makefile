@@ -123,7 +123,7 @@ test-gpu: ## run the CUDA tests on a GPU; writes results/bench/gpu/
 	$(CUDA_WORKS) || { echo 'test-gpu: without a working nvcc, there are no CUDA kernels to test' >&2; exit 1; }
 	+$(PARALLEL_MAKE) programs $(GPU_TEST_LINKS)
 	$(PYTHON) python/tools/gtest_programs.py
-	$(SKEWBENCH) bench gpu --phases train,tests,sanitizer $(OPTIONS)
+	$(SKEWBENCH) bench gpu --phases train,comm,tests,sanitizer $(OPTIONS)
 
 ## Build and install
 setup: ## install missing packages, make the Python environment

@@ -12,6 +12,7 @@
 #include "bench/comm/links.h"
 #include "bench/harness/environment.h"
 #include "comm/exchange/reordering.h"
+#include "kernels/device/ipc.h"
 
 namespace skewbench::bench_comm {
 namespace {
@@ -391,6 +392,7 @@ Row measure_in_order(const Case& config, const exchange::Communicator& communica
                      const Implementations& implementations) {
   Row row{config};
   row.is_oversubscribed = harness::count_cores(communicator.handle()).is_oversubscribed;
+  row.shares_gpu = memory.on_device() && !exchange::find_shared_gpu(communicator, device::uuid).empty();
   row.reason = exceeded_limit(config, communicator);
   if (!row.reason.empty()) {
     row.status = Status::skipped;
@@ -426,6 +428,7 @@ topology::RankOrder order_for_case(const Case& config, const std::vector<std::st
 }  // namespace
 
 std::string why_noisy(const Row& row) {
+  if (row.shares_gpu) return "ranks share a GPU";
   if (row.is_oversubscribed) return "more ranks than cores";
   if (row.cpu_share < kMinCpuUtilisation)
     return fmt::format("a rank ran for only {:.0f} % of the time", 100 * row.cpu_share);

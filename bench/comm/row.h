@@ -52,6 +52,7 @@ struct Row {
   std::optional<LinearFit> fit{};  ///< in the last row of a series of sizes
   Load load{};
   bool is_oversubscribed = false;  ///< more ranks than cores, so times are unreliable
+  bool shares_gpu = false;         ///< ranks take turns on a GPU, with the same effect
   bool is_reordered = false;       ///< the ranks were reordered, so that neighbours share a host
   int rounds_per_sample = 0;
   double cpu_share = kNone;  ///< CPU time over wall time while sampling, on the rank where it is lowest

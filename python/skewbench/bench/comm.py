@@ -107,6 +107,8 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
         else:  # even after a failure, the result has the other rows
             print()
             report(comm_results.read(result))
+        if not has_cases and not option_value(options, "--memory") and launch.gpus():
+            advise("\nThese times are for host memory. To time the GPUs", ["bench", "comm", "--memory", "device"])
         return code
 
     steps = [Step([program, *options], ranks, run=run_and_show)]
@@ -186,7 +188,7 @@ def show_network(result: comm_results.CommResult) -> None:
         return
     if result.is_noisy:
         print("\nThis run was noisy, so do not predict times from its network file.")
-        print("Repeat it on idle hosts, with a core for each rank.")
+        print("Repeat it on idle hosts, with a core or GPU for each rank.")
         return
     path = os.path.relpath(result.network_file)
     workers = max(MIN_COMPARED_WORKERS, len(attributes["placement"].split(", ")))

@@ -35,6 +35,14 @@ def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
     assert len(comm_results.read(tmp_path / "results/bench/comm-quick.h5").rows) == 14
 
 
+def test_a_node_with_gpus_is_told_how_to_time_them(cli, tmp_path):
+    driver = "int cuInit(int flags) { return 0; } int cuDeviceGetCount(int* count) { *count = 4; return 0; }"
+    capture([os.environ.get("CC", "gcc"), "-shared", "-xc", "-", "-o", tmp_path / "libcuda.so.1"], input=driver)
+    libraries = f"{tmp_path}:{os.environ.get('LD_LIBRARY_PATH', '')}"
+    done = cli("bench", "comm", "--quick", "--ranks", "1", "--seconds", "0.001", LD_LIBRARY_PATH=libraries)
+    assert done.stdout.endswith("skewbench bench comm --memory device\n")
+
+
 def test_only_the_quick_result_is_ever_replaced(cli, tmp_path):
     quick = ("bench", "comm", "--quick", "--ranks", "1", "--seconds", "0.001")
     cli(*quick)

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -59,17 +60,18 @@ class GpuDayTest(FolderTest):
         self.program(TEST, "echo there is no CUDA device")
         self.program("compute-sanitizer", '[ "$2" != racecheck ]')
         self.program("ncu", "echo ERR_NVGPUCTRPERM; exit 1")
-        first = self.day(1).splitlines()[-7:]
+        first = self.day(1).splitlines()[-8:]
         self.assertEqual(
-            [row.split()[1] for row in first], ["PASSED", "FAILED", "PASSED", "PASSED", "PASSED", "FAILED", "SKIPPED"]
+            [row.split()[1] for row in first],
+            ["PASSED", "PASSED", "FAILED", "PASSED", "PASSED", "PASSED", "FAILED", "SKIPPED"],
         )
         self.program(TEST, "echo fixed")
-        second = self.day(0, "--phases", "tests").splitlines()[-7:]
-        self.assertRegex(second[1], "tests +PASSED .* 2 passed")
-        self.assertEqual(first[2:], second[2:])
+        second = self.day(0, "--phases", "tests").splitlines()[-8:]
+        self.assertRegex(second[2], "tests +PASSED .* 2 passed")
+        self.assertEqual(first[3:], second[3:])
         self.assertIn("\n".join(second), (self.out / "README.md").read_text())
         self.assertRegex((self.out / "tests.txt").read_text(), "(?s)no CUDA device.*fixed")
-        self.assertEqual(len(list(self.out.rglob("*"))), 8)
+        self.assertEqual(len(list(self.out.rglob("*"))), 9)
 
     def test_a_hung_command_is_killed_with_its_children_and_the_next_phase_runs(self):
         self.program("mpirun", HANG)
@@ -144,6 +146,20 @@ class CommandsTest(FolderTest):
         }
         for command in commands:
             self.assertIn("no CUDA device", capture(["sh", "-c", command], env=environment, cwd=ROOT)[1], command)
+
+    def test_the_communication_phase_skips_nccl_on_one_gpu_and_flags_the_other_rows(self):
+        build = BUILD / "cuda_on_cpu"
+        launcher = launch.find_launcher(build / "bin/comm_bench")
+        environment = launch.environment() | {
+            "GPU_DAY_BUILD": build,
+            "GPU_DAY_MPIRUN": shlex.join(launcher.command + launcher.options(2, bind=False)),
+            "SKEWBENCH_CUDA_CHECKS": "0",
+            "SKEWBENCH_CUDA_SHARED_DEVICE": "1",
+        }
+        options = ["--phases=comm", "--only=staged|nccl", "--out", self.folder / "out"]
+        _, text = capture([ROOT / "jobs/gpu/gpu_day", *options], env=environment)
+        self.assertRegex(text, r"\ncomm +PASSED .* 1 passed, 1 skipped")
+        self.assertEqual((self.folder / "out/comm.txt").read_text().count('"ranks share a GPU"'), 6)
 
     def test_the_profiled_kernels_exist(self):
         names, driver = re.findall(r"regex:(\w+)", self.commands), (BUILD / "bin/train").read_bytes()
