@@ -34,7 +34,10 @@ void Timers::gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> a
 }
 
 void Timers::restore(const EvaluationRow& row) {
-  for (const auto& [phase, column] : kPhases) seconds_.*phase = (row.*column).at(own_column_entry(communicator_));
+  for (const auto& [phase, column] : kPhases) {
+    const double seconds = (row.*column).at(own_column_entry(communicator_));
+    if (!std::isnan(seconds)) seconds_.*phase = seconds;  // PhaseTimer would spread a NaN to the other phases
+  }
   start_ = MPI_Wtime() - row.seconds_total;
 }
 

@@ -1,6 +1,8 @@
 """Tests --device cuda end to end with BUILD/cuda_on_cpu/bin/train, whose kernels run on the CPU."""
 
 import re
+import signal
+import subprocess
 
 import h5py
 import numpy as np
@@ -10,7 +12,7 @@ from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch
 from skewbench.paths import BUILD
 from skewbench.results.results_file import read_run
-from tests.fixture import capture
+from tests.fixture import capture, wait_for
 from tests.train.helpers import TRAIN, TrainTest, words
 
 UNCHECKED = {"SKEWBENCH_CUDA_CHECKS": "0"}
@@ -78,10 +80,14 @@ class Runs(CudaTest):
             self.assertEqual([key for key in BITS if others[key] != bits[key]], [], f"{ranks} ranks, {exchange}")
             self.assertRegex(environment["exchange"], f"^{name}")
 
-    def test_only_the_whole_run_and_its_evaluations_are_timed(self):
-        self.run_train(*words(SMALL), "--out", str(self.folder / "x.h5"), ranks=2, environment=UNCHECKED)
+    def test_only_the_whole_run_and_its_evaluations_are_timed_also_after_a_restart(self):
+        options = words(SMALL | {"epochs": "50", "out": str(self.folder / "x.h5")})
+        with subprocess.Popen([self.program, *options], env=launch.environment() | UNCHECKED) as process:
+            wait_for((self.folder / "x.running.txt").exists)
+            process.send_signal(signal.SIGUSR1)
+        self.assertIn("resuming", self.run_train(*options, ranks=2, environment=UNCHECKED)[1])
         rows = read_run(self.folder / "x.h5").rows
-        timed = {name for name in rows if name.startswith("seconds_") and np.isfinite(rows[name]).any()}
+        timed = {name for name in rows if name.startswith("seconds_") and np.isfinite(rows[name][-1]).any()}
         self.assertEqual(timed, {"seconds_total", "seconds_evaluation"})
         self.refuse("--trace .* cannot time a GPU", {"trace": str(self.out / "x.json")}, ranks=1)
 
