@@ -263,7 +263,8 @@ void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
   sums_.flush();
 }
 
-/// Returns the terms of sum_j w_ij q_j - q_i. The only negative one comes last, so a running variance stays non-negative.
+/// Returns the terms of sum_j w_ij q_j - q_i. The only negative one comes last,
+/// so a running variance stays non-negative.
 template <class T>
 std::vector<low_precision::WeightedMessage<T>> Gossip<T>::weighted_messages(int vector, int lane, int i) {
   const topology::MixingRow& weights = row(lane, i);

@@ -24,8 +24,8 @@
 //
 //   q_i = Q(x_i - hat_i);   hat_i += q_i;   s_i += sum_j w_ij q_j - q_i;   x_i <- x_i + s_i
 //
-// This is CHOCO-Gossip with a step size of 1 (Koloskova et al., ICML 2019). The correction s_i = sum_j w_ij hat_j - hat_i
-// is one vector, because the rounding errors of two large terms would make the mean drift.
+// This is CHOCO-Gossip with a step size of 1 (Koloskova et al., ICML 2019).
+// The correction s_i = sum_j w_ij hat_j - hat_i is one vector, because with two large terms the mean would drift.
 #pragma once
 
 #include <functional>

@@ -181,7 +181,7 @@ void EncodedRelaySum<T>::finish_round(const std::vector<Result>& results) {
     }
     for (const auto& [lane, inputs, out] : results)
       sums.add({advanced(inputs, at), std::min(change_.size(), lane.length - at), out + at * stride_, stride_});
-    sums.flush();
+    sums.flush(/*tiles=*/ceil_div(lanes_.front().length, change_.size()));
   }
   exchange_.release();
 }

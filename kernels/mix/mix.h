@@ -53,8 +53,9 @@ struct Sum {
 /// Computes several sums in cache-sized blocks, so an input that they share is read from memory once.
 /// Elements that one sum writes must not be touched by another, except as `is_read_again` allows. If two consecutive
 /// sums fill the even and the odd elements of a vector, it is written in one pass. Throws like check().
+/// Large outputs bypass the caches. If a caller cuts long vectors into `tiles` equal calls, they count together.
 template <class T>
-void mix_host(std::span<const Sum<T>> sums);
+void mix_host(std::span<const Sum<T>> sums, int64_t tiles = 1);
 
 /// Runs Mix on vectors in `memory`. Does nothing if count is 0.
 template <class T>
@@ -73,13 +74,13 @@ class Sums {
     sums_.push_back({sum, is_read_again});  // flush() points the span into inputs_, which may still reallocate
     if (inputs_.size() > kMaxInputs) flush();
   }
-  void flush() {
+  void flush(int64_t tiles = 1) {
     const Input<T>* first = inputs_.data();
     for (Sum<T>& sum : sums_) {
       sum.mix.inputs = {first, sum.mix.inputs.size()};
       first += sum.mix.inputs.size();
     }
-    if (!sums_.empty()) mix_host<T>(sums_);
+    if (!sums_.empty()) mix_host<T>(sums_, tiles);
     sums_.clear();
     inputs_.clear();
   }

@@ -11,6 +11,7 @@
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
 #include "kernels/base/lanes.h"
+#include "kernels/base/prefetch.h"
 #include "kernels/mix/mix.h"
 
 namespace skewbench::mix {
@@ -36,12 +37,6 @@ struct Target {
   bool non_temporal = false;  // the stores bypass the caches; `out` must then be 16-byte aligned
   T* copy = nullptr;          // only with non_temporal: a buffer that receives the same values
 };
-
-/// Prefetches the cache line that lies `bytes` after `at`. That address need not exist.
-void prefetch(const void* at, std::uintptr_t bytes) {
-  __builtin_prefetch(reinterpret_cast<const void*>(reinterpret_cast<std::uintptr_t>(at) + bytes), /*write=*/0,
-                     /*second level=*/2);
-}
 
 /// Copies a cache line's worth of values with stores that neither read `to` first nor evict cached data.
 /// Both are 16-byte aligned.
@@ -78,7 +73,8 @@ void add(const T* const* inputs, const T* weights, int64_t count, Target<T> targ
     stream_line(copy + begin, sum + begin);
   }
   for (; target.non_temporal && begin + kLine<T> <= count; begin += kLine<T>) {
-    alignas(kAlignment) T line[kLine<T>];  // in registers
+    prefetch(x[0] + begin, 2 * kBlockBytes);  // for a caller that works in tiles, its next one
+    alignas(kAlignment) T line[kLine<T>];     // in registers
 #pragma omp simd
     for (int64_t i = 0; i < kLine<T>; ++i) line[i] = element(begin + i);
     stream_line(line, sum + begin);
@@ -283,7 +279,7 @@ template <class T>
 }  // namespace
 
 template <class T>
-void mix_host(std::span<const Sum<T>> sums) {
+void mix_host(std::span<const Sum<T>> sums, int64_t tiles) {
   int64_t longest = 0, final_bytes = 0, intermediate_bytes = 0;
   bool has_strided_output = false;
   for (const Sum<T>& sum : sums) {
@@ -298,7 +294,7 @@ void mix_host(std::span<const Sum<T>> sums) {
     has_strided_output = has_strided_output || sum.mix.out_stride > 1;
   }
   // Intermediate results gain more from the cache than final ones.
-  const bool exceeds_cache = final_bytes > kCachedBytes || intermediate_bytes > 2 * kCachedBytes;
+  const bool exceeds_cache = tiles * final_bytes > kCachedBytes || intermediate_bytes > 2 * kCachedBytes;
   const bool is_worth_buffering = sums.size() > 1 && longest > 4 * kBlock<T>;
   if (is_worth_buffering && (has_strided_output || (exceeds_cache && intermediate_bytes > 0))) {
     mix_buffered(sums, longest, exceeds_cache);
@@ -318,7 +314,7 @@ void run_host(const Mix<T>& a) {
 
 template void run_host(const Mix<float>&);
 template void run_host(const Mix<double>&);
-template void mix_host(std::span<const Sum<float>>);
-template void mix_host(std::span<const Sum<double>>);
+template void mix_host(std::span<const Sum<float>>, int64_t);
+template void mix_host(std::span<const Sum<double>>, int64_t);
 
 }  // namespace skewbench::mix

@@ -82,7 +82,7 @@ class Encoding {
 
 /// Returns how many elements a sequence of kernels should handle at a time. On the host, such a tile stays in the cache
 /// from one kernel to the next. A device takes the whole vector, which saves launches.
-inline int64_t tile_length(bool on_device) { return on_device ? Encoding::kMaxCount : 16 * kScaleBlock; }
+inline int64_t tile_length(bool on_device) { return on_device ? Encoding::kMaxCount : 8 * kScaleBlock; }
 
 /// Encodes x[i * stride], for i in [0, count()), into message [words()].
 template <class T>

@@ -6,6 +6,7 @@
 #include <type_traits>
 
 #include "kernels/base/error.h"
+#include "kernels/base/prefetch.h"
 #include "kernels/quantize/low_precision.h"
 
 #if defined __AVX512F__ && !defined __clang__
@@ -123,6 +124,9 @@ void process_block(const DecodeSum& a, const Encoding::Block& block, Length leng
   float* const out = a.out + block.begin * a.stride;
   float* const sum = a.stride == 1 ? out : buffer;
   const float* so_far = a.base ? contiguous(a.base + block.begin * a.stride, a.stride, length, buffer) : kZeros;
+  constexpr int kFloatsPerLine = 16;
+  for (int i = 0; a.base == a.out && i < length; i += kFloatsPerLine)  // an update in place goes on with the next tile
+    prefetch(out + i, sizeof(float) * tile_length(/*on_device=*/false));
   for (const auto& [words, weight] : a.messages) {
     add_decoded(block.type, words + block.word, weight, length, so_far, sum);
     so_far = sum;
