@@ -36,9 +36,15 @@ class Cost:
         return self.row["verdict"] != "UNVERIFIED"
 
     @property
+    def is_between_hosts(self) -> bool:
+        """Whether the hosts' links count. Between ranks of a host, a codec may save much more than on those."""
+        return self.plain["busiest_host_bytes"] > 0
+
+    @property
     def bytes_fraction(self) -> float:
-        """The payload over that of float32. NaN for a single worker, which sends nothing."""
-        return self.row["payload_bytes"] / (self.plain["payload_bytes"] or math.nan)
+        """The payload, or what leaves the busiest host, over that of float32. NaN for a single worker."""
+        column = "busiest_host_bytes" if self.is_between_hosts else "payload_bytes"
+        return self.row[column] / (self.plain[column] or math.nan)
 
     @property
     def speed_up(self) -> float:
@@ -46,10 +52,11 @@ class Cost:
 
     @property
     def break_even(self) -> float:
-        """In bytes per second of a rank's link. NaN for float32, on one rank, and if unknown."""
+        """In bytes per second of a host's link, or else of a rank's. NaN for float32, on one rank, and if unknown."""
         if not self.has_codec or self.row["ranks"] == 1:
             return math.nan
-        bandwidth = break_even(self.plain["busiest_link_bytes"] - self.row["busiest_link_bytes"], self.codec_seconds)
+        column = "busiest_host_bytes" if self.is_between_hosts else "busiest_link_bytes"
+        bandwidth = break_even(self.plain[column] - self.row[column], self.codec_seconds)
         if bandwidth == math.inf and self.speed_up <= 1:  # the round contradicts it
             return math.nan
         return bandwidth
@@ -171,9 +178,11 @@ def table(costs: list[Cost]) -> Block:
         ", ".join(settings),
         "bytes: relative to float32; error: relative, on normally distributed values; "
         "codec: the slowest rank's computation beyond that of float32; round: median time",
-        "break-even = bytes saved / codec time: the codec saves time if a rank's link is slower. "
+        "break-even = bytes saved / codec time: the codec saves time on slower links. "
         "It holds for these workers per rank, and ignores latency and accuracy.",
     ]
+    if any(cost.is_between_hosts for cost in costs):
+        notes.append("on several hosts, both count only the bytes that leave the busiest host")
     if any(cost.row["memory"] == "device" for cost in costs):
         notes.append(
             "on a GPU, codec times need the same rows on one rank (--ranks 1,N). "

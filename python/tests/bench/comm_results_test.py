@@ -29,6 +29,7 @@ def row(time=1e-3, spread=0.01, **given):
         "t_high_s": time * (1 + spread),
         "oversubscribed": 0,
         "limit_share": 0.5,
+        "busiest_host_bytes": 0,
         "codec_error": math.nan,
         **given,
     }
@@ -188,6 +189,12 @@ def test_a_codec_is_compared_with_float32_of_the_same_settings():
     ]
     assert "gossip:sign, is 2.50x faster" in codec_costs.finding(costs)
     assert codec_costs.break_even(saved_bytes=-8, extra_seconds=-1) == 0
+
+
+def test_on_several_hosts_only_their_links_count():
+    plain, encoded = codec_rows(hosts=4)
+    _, cost = compute_costs([plain | {"busiest_host_bytes": 100}, encoded | {"busiest_host_bytes": 200}])
+    assert (cost.bytes_fraction, cost.break_even) == (2, 0)
 
 
 def test_compression_does_not_pay_on_one_rank_or_always_if_it_was_slower():
