@@ -5,7 +5,7 @@
 // Each worker owns a slice. It receives that slice from all others, sums it in full precision, and sends the rounded
 // sum to all. So a value is rounded twice for any number of workers, whereas a ring or a tree would round at every hop.
 //
-// Groups of consecutive workers can first add their vectors in full precision. Each member does so for some of the slices:
+// Groups of consecutive workers can first add their vectors in full precision. Each member sums some of the slices:
 //
 //   result = Q(sum over the groups of Q(sum over the members i of weight_i x_i))
 //

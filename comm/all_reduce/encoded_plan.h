@@ -55,7 +55,7 @@ class EncodedPlan {
 
   /// Returns the bytes that a worker sends to other workers in one all-reduce.
   int64_t payload(int worker) const;
-  /// Returns the simulated time of the three rounds of an all-reduce in groups, with every slice as long as the longest.
+  /// Returns the simulated time of the three rounds of an all-reduce in groups. Every slice counts as the longest.
   double grouped_seconds(const topology::Network& network) const;
   /// Returns the most bytes that a host sends to others in one all-reduce. `hosts` is as from Communicator::hosts().
   int64_t busiest_host_bytes(const exchange::Placement& placement, const std::vector<int>& hosts) const;
