@@ -180,8 +180,8 @@ site-tools: ## install what test-more needs to test the site
 	$(call set_up,all_but_python) development site browser
 
 clean: ## remove what make has built
-	rm -f $(PROGRAMS) $(patsubst $(BUILD)/bin/%,$(BUILD)/bin/.%.sources,$(PROGRAMS)) $(SKEWBENCH) $(BUILD)/bin/python \
-	  $(call library,$(LIBRARIES) nccl_on_mpi)
+	rm -f $(PROGRAMS) $(foreach record,sources cuda,$(patsubst $(BUILD)/bin/%,$(BUILD)/bin/.%.$(record),$(PROGRAMS))) \
+	  $(SKEWBENCH) $(BUILD)/bin/python $(call library,$(LIBRARIES) nccl_on_mpi)
 	rm -rf $(addprefix $(BUILD)/,$(BUILT))
 	rmdir $(BUILD)/bin $(BUILD)/lib $(BUILD) 2>/dev/null || true
 

@@ -52,6 +52,17 @@ def require_current(program: Path) -> None:
         raise Error(f"the sources have changed since {relative(program)} was built; run `make build{options}` first")
 
 
+def cuda_record(program: Path) -> Path:
+    """Returns the file in which make lists the CUDA libraries that it has linked into a program."""
+    return program.with_name(f".{program.name}.cuda")
+
+
+def lacks_cuda(program: Path) -> bool:
+    """Returns whether make has recorded that a program has no CUDA. Does not start it."""
+    record = cuda_record(program)
+    return record.exists() and not record.read_bytes().strip()
+
+
 def package_checksum() -> str:
     """Returns a checksum of the modules that run beside the driver, and so must be of its version."""
     files = sorted([*PACKAGE.glob("*.py"), *PACKAGE.glob("pytorch/**/*.py")])

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 
 from skewbench.launch import repository
-from skewbench.paths import ROOT
+from skewbench.paths import ROOT, cuda_record
 
 PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")
 # These keep the paths that they have in a clone.
@@ -55,8 +55,9 @@ def copy_share(share: Path, build: Path) -> None:
     programs = share / "build/bin"
     programs.mkdir(parents=True)
     for name in PROGRAMS:
-        if (build / "bin" / name).exists():
-            shutil.copy(build / "bin" / name, programs)
+        for file in (build / "bin" / name, cuda_record(build / "bin" / name)):
+            if file.exists():
+                shutil.copy(file, programs)
     write_revision(programs)
     (programs / "python").write_text(_TASK_PYTHON)
     (programs / "python").chmod(0o755)
