@@ -13,7 +13,6 @@
 #include "kernels/base/compare.h"
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
-#include "kernels/device/device.h"
 
 namespace skewbench::bench_comm {
 namespace {
@@ -165,8 +164,6 @@ void validate_case(const Case& config, int launched) {
           launched);
   exchange::Placement(config.workers, config.ranks, 0);
   if (config.memory != "host" && config.memory != "device") fail_unknown("memory", config.memory, {"host", "device"});
-  const std::string no_device = config.on_device() ? device::why_unusable() : "";
-  REQUIRE(no_device.empty(), "cannot use device memory: {}", no_device);
   if (config.is_baseline())
     REQUIRE(!config.on_device(), "the baseline needs vectors on the host");
   else

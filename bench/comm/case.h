@@ -51,7 +51,7 @@ std::vector<int64_t> parse_sizes(const std::string& text);
 /// Formats a size exactly, as briefly as possible: "4 KiB", "1 MB". So does size_text() of the Python package.
 std::string size_text(int64_t bytes);
 
-/// Throws if the case is invalid with `launched` ranks. Does not communicate.
+/// Throws if the case is invalid with `launched` ranks. Needs neither MPI nor a GPU.
 void validate_case(const Case& config, int launched);
 
 /// Collective. Returns the limit of MPI or of the machine that a case exceeds, or an empty string.

@@ -5,6 +5,7 @@
 //   mpirun -np R comm_bench --ranks 2,4,8 --sizes 4:1M:4           the same on other ranks and sizes
 //   mpirun -np R comm_bench --operations gossip,relay_sum --topologies ring,star
 //   mpirun -np R comm_bench --case ring/n4/r2/host/auto/gossip/1MiB
+//   comm_bench --check R ...                                       only checks the options, without MPI or a GPU
 //
 // Ranks that a case does not use sleep. Every round is verified outside the timed region.
 // An incorrect row shows no time and makes every rank exit with 1. See docs/comm_benchmark.md.
@@ -39,6 +40,7 @@ struct CommandLine {
   std::string out, reorder_ranks = "on";
   Budget budget;
   double timeout = exchange::kTimeout;
+  int checked_ranks = 0;
 };
 
 /// Rejoins codec parameters that were split at their commas, such as "gossip:qsgd:levels=3" and "norm=two".
@@ -88,6 +90,7 @@ void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
   axis("--ranks", selection.ranks, "Rank counts, up to the number started")->check(positive);
   axis("--memory", selection.memory, "Location of the vectors: host (default), device")->transform(place_name);
   app.add_flag("--quick", selection.is_quick)->group("");  // `skewbench bench comm` has the help text
+  app.add_option("--check", line.checked_ranks)->check(positive)->group("");
   app.add_option("--case", cases, "Rerun a row by its name, instead of the options\nabove; may be repeated");
   app.add_option("--seconds", line.budget.seconds, "Time budget per row, including inputs and checks")
       ->check(CLI::PositiveNumber)
@@ -140,34 +143,56 @@ struct Plan {
   std::vector<Row> rows;
   std::vector<std::string> dropped;  ///< each reason once
 
-  /// Drops the rows for which `why_not(case)` is not empty. Throws the first reason if no row is left.
+  /// Drops the rows for which `why_not(case)` is not empty. Throws its first reason if no row is left.
   template <class WhyNot>
   void drop(WhyNot why_not) {
+    const std::size_t first = dropped.size();
     std::erase_if(rows, [&](const Row& row) {
       const std::string reason = why_not(row.config);
       if (!reason.empty() && std::ranges::count(dropped, reason) == 0) dropped.push_back(reason);
       return !reason.empty();
     });
-    REQUIRE(!rows.empty(), "{}", dropped.at(0));
+    REQUIRE(!rows.empty(), "{}", dropped.at(first));
   }
 };
 
-/// Collective. Returns the valid cases. Throws if there is none, or if the ranks disagree.
-Plan plan_valid_rows(const Selection& selection, const Job& job) {
+/// Returns the valid cases for ranks on these hosts. Throws if there is none. Needs neither MPI nor a GPU.
+Plan plan_valid_rows(const Selection& selection, const std::vector<std::string>& hosts) {
+  Plan plan;
+  for (const Case& config : plan_cases(selection, hosts)) plan.rows.push_back({config});
+  plan.drop([&](const Case& config) -> std::string {
+    try {
+      validate_case(config, static_cast<int>(hosts.size()));
+    } catch (const Error& error) {
+      return error.what();
+    }
+    return "";
+  });
+  return plan;
+}
+
+/// Throws if a job of --check ranks would reject the options. How they are spread over hosts does not matter for that.
+void check(const CommandLine& line) {
+  const std::vector<std::string> hosts(static_cast<std::size_t>(line.checked_ranks), "host");
+  const Plan plan = plan_valid_rows(line.selection, hosts);
+  if (!line.out.empty()) harness::require_unused_name(line.out);
+  for (const std::string& reason : plan.dropped) fmt::print(stderr, "warning: the job will drop rows: {}\n", reason);
+}
+
+/// Collective. Returns the valid cases whose memory exists. Throws if there is none, or if the ranks disagree.
+Plan agree_on_plan(const Selection& selection, const Job& job) {
   Plan plan;
   uint64_t seen = 0;
   exchange::agree(job.all, [&] {
-    for (const Case& config : plan_cases(selection, job.cores.hosts)) plan.rows.push_back({config});
-    plan.drop([&](const Case& config) -> std::string {
-      try {
-        validate_case(config, job.all.size());
-      } catch (const Error& error) {
-        return error.what();
-      }
-      const std::string identity = config.name() + graph_checksum(config.make_topology());
-      seen = seen * 31 + fingerprint(std::as_bytes(std::span(identity)));
-      return "";
+    plan = plan_valid_rows(selection, job.cores.hosts);
+    plan.drop([](const Case& config) {
+      const std::string reason = config.on_device() ? device::why_unusable() : "";
+      return reason.empty() ? reason : "cannot use device memory: " + reason;
     });
+    for (const Row& row : plan.rows) {
+      const std::string identity = row.config.name() + graph_checksum(row.config.make_topology());
+      seen = seen * 31 + fingerprint(std::as_bytes(std::span(identity)));
+    }
   });
   REQUIRE(exchange::is_same_on_all_ranks(job.all, seen),
           "the ranks see different edges: is every edge list the same file for all of them?");
@@ -262,7 +287,7 @@ void measure_rows(std::vector<Row>& rows, const Job& job, Budget budget, harness
 /// Sets `has_started` before the first row. Until then, all ranks throw the same errors.
 bool run(const CommandLine& line, const exchange::Communicator& all, const std::string& argv, bool& has_started) {
   Job job{all};
-  Plan plan = plan_valid_rows(line.selection, job);
+  Plan plan = agree_on_plan(line.selection, job);
   for (Row& row : plan.rows) row.config.may_reorder_ranks = line.reorder_ranks == "on";
   exchange::agree(all, [&] {
     if (all.rank() == 0 && !line.out.empty()) harness::require_unused_name(line.out);
@@ -311,6 +336,11 @@ int main(int argc, char** argv) {
     parse_error = std::current_exception();
   }
   try {
+    if (app.count("--check") > 0) {
+      if (parse_error) std::rethrow_exception(parse_error);
+      bench_comm::check(line);
+      return 0;
+    }
     const exchange::MpiSession session(&argc, &argv, line.timeout, !parse_error && line.selection.uses_device());
     const exchange::Communicator all;
     bool has_started = false;
@@ -327,6 +357,8 @@ int main(int argc, char** argv) {
       fmt::print(stderr, "comm_bench: rank {}: {}\n", all.rank(), error.what());
       exchange::abort_all_ranks();
     }
+  } catch (const CLI::ParseError& error) {
+    return app.exit(error);
   } catch (const std::exception& error) {
     if (*error.what()) fmt::print(stderr, "comm_bench: {}\n", error.what());
   }

@@ -5,6 +5,7 @@
 //   build/bin/bench_kernels --only 'conv2d/forward/resnet20.conv16/n:32/'
 //   build/bin/bench_kernels --models lenet --batches 1,32 --place host --out build/bench/lenet
 //   build/cuda_on_cpu/bin/bench_kernels --place device     emulated kernels: counts instead of times
+//   build/bin/bench_kernels --check 1 ...                  only checks the options, without a GPU
 //
 // README.md explains the output.
 #include <benchmark/benchmark.h>
@@ -45,6 +46,7 @@ struct CommandLine {
   std::vector<int64_t> batches = {1, 8, 32, 128};
   RunOptions run;
   bool is_list = false, needs_gpu = false;
+  int checked_ranks = 0;
 };
 
 /// Translates a filter of Google Benchmark into a regular expression.
@@ -98,6 +100,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5");
   app.add_flag("--needs-gpu", line.needs_gpu, "Fail if there is no GPU");
   app.add_flag("--list,--benchmark_list_tests", line.is_list, "Print the row names and exit");
+  app.add_option("--check", line.checked_ranks)->check(CLI::Range(1, 1))->group("");
 }
 
 /// Returns "" if there is a real GPU. Emulated CUDA does not count.
@@ -155,13 +158,27 @@ void register_benchmarks(Runner& runner, const CommandLine& line) {
   }
 }
 
+void choose_rows(CommandLine& line, bool has_device) {
+  line.run.on_host = line.place != "device";
+  line.run.on_device = line.place != "host" && has_device;
+  line.run.cold = line.cache != "hot";
+  line.run.hot = line.cache != "cold";
+}
+
+/// Throws if a node with a GPU would reject the options.
+void check(CommandLine line) {
+  choose_rows(line, /*has_device=*/true);
+  Runner runner(line.run, {}, {}, [](const Row&) {});
+  register_benchmarks(runner, line);
+  const bool lacks_vendor_rows = line.run.on_device && !device::has_cudnn();  // the job's build may have them
+  REQUIRE(!runner.names().empty() || lacks_vendor_rows, "no row matches; --list prints their names");
+  if (!line.out.empty()) harness::require_unused_name(line.out);
+}
+
 int run(CommandLine line, const std::string& argv) {
   const std::string no_gpu = why_no_gpu(), no_device = device::why_unusable();
   REQUIRE(!line.needs_gpu || no_gpu.empty(), "there is no GPU here: {}", no_gpu);
-  line.run.on_host = line.place != "device";
-  line.run.on_device = line.place != "host" && no_device.empty();
-  line.run.cold = line.cache != "hot";
-  line.run.hot = line.cache != "cold";
+  choose_rows(line, no_device.empty());
   REQUIRE(line.place != "device" || line.run.on_device, "no row for --place device: {}", no_device);
 
   Peaks host, on_device;
@@ -203,7 +220,9 @@ int main(int argc, char** argv) {
     app.parse(argc, argv);
     int none = 1;
     benchmark::Initialize(&none, argv);
-    return bench_kernels::run(line, words);
+    if (line.checked_ranks == 0) return bench_kernels::run(line, words);
+    bench_kernels::check(line);
+    return 0;
   } catch (const CLI::ParseError& error) {
     return app.exit(error);
   } catch (const std::exception& error) {

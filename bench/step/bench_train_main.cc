@@ -4,6 +4,7 @@
 //   bench_train --device cuda                   whole steps and their phases on one GPU
 //   mpirun -np R bench_train --training         whole steps: 1 and 8 workers per rank
 //   mpirun -np R bench_train --memory WORKERS   peak memory of all ranks; one case per process
+//   bench_train --check R ...                   only checks the options, without MPI or a GPU
 //
 // README.md explains the output and how FLOPs are counted.
 #include <CLI/CLI.hpp>
@@ -33,7 +34,7 @@ namespace {
 struct CommandLine {
   SpeedOptions speed;
   bool is_training = false;
-  int memory_workers = 0;
+  int memory_workers = 0, checked_ranks = 0;
   double memory_limit = 4;
   Options options;  // for --memory
   std::string data, device = "host";
@@ -43,6 +44,7 @@ void describe(CLI::App& app, CommandLine& line) {
   std::vector<std::string> models;
   for (const Named& model : list_models()) models.push_back(model.name);
   app.add_flag("--list")->description("List the models");
+  app.add_option("--check", line.checked_ranks)->check(CLI::PositiveNumber)->group("");
   app.add_option("--batch", line.speed.batch, "Samples per worker and step")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
@@ -105,9 +107,8 @@ void print_header(const exchange::Communicator& communicator, int threads, bool&
              cores.is_oversubscribed ? "" : "not ");
 }
 
-/// Validates the options before any measurement starts. Returns the settings for --memory, and loads its data.
-std::optional<Settings> prepare(CommandLine& line, const exchange::Communicator& communicator, CaseData& data) {
-  const int ranks = communicator.size();
+/// Validates the options before any measurement starts. Returns the settings for --memory.
+std::optional<Settings> prepare(CommandLine& line, int ranks) {
   if (line.memory_workers == 0) {
     REQUIRE(!line.is_training || ranks >= 2, "--training needs at least 2 ranks, not {}", ranks);
     REQUIRE(line.is_training || ranks == 1, "models are timed on 1 rank, not {}; use --training for more", ranks);
@@ -118,16 +119,26 @@ std::optional<Settings> prepare(CommandLine& line, const exchange::Communicator&
   set_option(line.options, "lr", "0.001");
   const Settings settings = check_options(line.options, line.data);
   REQUIRE(settings.has_images, "--memory needs an image dataset, not quadratics or pca");
-  exchange::Placement(settings.workers, ranks, communicator.rank());
-  data = load_case(settings);
+  exchange::Placement(settings.workers, ranks, /*rank=*/0);
   return settings;
+}
+
+/// Throws if a job of --check ranks would reject the options.
+void check(const CLI::App& app, CommandLine& line) {
+  check_device_options(app, line.device == "cuda", line.checked_ranks);
+  prepare(line, line.checked_ranks);
 }
 
 bool measure(CommandLine& line, const exchange::Communicator& communicator) {
   if (line.device == "cuda") return agreed([&] { return measure_device(line.speed, communicator); });
   std::optional<Settings> memory;
   CaseData data;
-  agreed([&] { exchange::agree(communicator, [&] { memory = prepare(line, communicator, data); }); });
+  agreed([&] {
+    exchange::agree(communicator, [&] {
+      memory = prepare(line, communicator.size());
+      if (memory) data = load_case(*memory);
+    });
+  });
   if (memory) return measure_memory(*memory, data, line.memory_limit, communicator);
   print_header(communicator, line.speed.threads, line.speed.is_oversubscribed);
   MPI_CALL(MPI_Barrier(communicator.handle()));  // load all cores at once, which may lower their clock
@@ -149,11 +160,22 @@ int main(int argc, char** argv) {
     for (const Named& model : train::list_models()) fmt::print("{}\n", model.name);
     return 0;
   }
+  std::exception_ptr parse_error;  // waits for MPI, so that only one rank reports it
   try {
+    app.parse(argc, argv);
+  } catch (const std::exception&) {
+    parse_error = std::current_exception();
+  }
+  try {
+    if (app.count("--check") > 0) {
+      if (parse_error) std::rethrow_exception(parse_error);
+      train::check(app, line);
+      return 0;
+    }
     const exchange::MpiSession session(&argc, &argv);
     const exchange::Communicator communicator;
     try {
-      app.parse(argc, argv);
+      if (parse_error) std::rethrow_exception(parse_error);
       train::agreed([&] { train::check_device_options(app, line.device == "cuda", communicator.size()); });
       return train::measure(line, communicator) ? 0 : 1;
     } catch (const CLI::ParseError& error) {
@@ -165,6 +187,8 @@ int main(int argc, char** argv) {
       fmt::print(stderr, "bench_train: rank {}: {}\n", communicator.rank(), error.what());
       exchange::abort_all_ranks();
     }
+  } catch (const CLI::ParseError& error) {
+    return app.exit(error);
   } catch (const std::exception& error) {
     if (*error.what()) fmt::print(stderr, "bench_train: {}\n", error.what());
   }
