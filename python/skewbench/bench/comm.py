@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import os
 import re
+import shlex
 import sys
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from skewbench.bench.target import RESULTS, Step, Target
 from skewbench.launch import launch
 from skewbench.launch.launch import option_value
 from skewbench.launch.progress import advise
+from skewbench.paths import relative
 from skewbench.report import layout
 from skewbench.spinner import Spinner
 
@@ -42,7 +44,6 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
 
     Raises Error if the counts contradict each other or --quick.
     """
-    program = target.program("comm_bench")
     has_cases = bool(option_value(options, "--case"))
     is_scaling = len(rank_counts) > 1 or len(node_counts) > 1
     if quick and (is_scaling or has_cases or any(option_value(options, axis) for axis in AXES)):
@@ -59,6 +60,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
             options = _with_device_memory(options)
         if not _uses_gpus(options):
             print("warning: the cluster file reserves GPUs, but these rows use none", file=sys.stderr)
+    program = target.program("comm_bench", needs_cuda=_uses_gpus(options))
 
     nodes = max(node_counts, default=None)
     if target.cluster and len(node_counts) > 1:
@@ -111,10 +113,16 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
             advise("\nThese times are for host memory. To time the GPUs", ["bench", "comm", "--memory", "device"])
         return code
 
-    steps = [Step([program, *options], ranks, run=run_and_show)]
-    if target.cluster:
-        steps.append(Step([sys.executable, "-m", "skewbench", "report", result]))
-    return target.start(steps, nodes)
+    if not target.cluster:
+        return target.start([Step([program, *options], ranks, run=run_and_show)])
+
+    target.check("comm_bench", options, ranks)
+    draw = ["report", relative(result)]  # left to the user, since the job would hold all its nodes meanwhile
+    heading = f"# For the figures: skewbench {shlex.join(draw)}"
+    code = target.start([Step([program, *options], ranks, heading=heading)], nodes)
+    if not target.dry_run:
+        advise("When the job has ended, draw the figures", draw)
+    return code
 
 
 def _worker_counts(options: list[str]) -> list[int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import shutil
 import statistics
@@ -12,10 +13,11 @@ import time
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.bench.target import RESULTS, Step, Target
+from skewbench.bench.target import RESULTS, Step, Target, run_check
 from skewbench.hdf5_file import open_hdf5
 from skewbench.launch import launch, repository
 from skewbench.launch.launch import option_value
+from skewbench.names import unknown
 from skewbench.paths import BUILD, PACKAGE, ROOT
 
 MEMORY_LIMIT_GB = {16: 1, 1024: 4}  # by workers
@@ -37,11 +39,14 @@ def kernels(target: Target, options: list[str]) -> int:
     """Times the kernels that bench_kernels' `options` choose. Returns the exit code."""
     place = "device" if target.cluster and target.cluster.reserves_gpus else "host"
     defaults = {"--shapes": ROOT / "bench/kernels/shapes", "--place": place, "--out": target.stem}
-    command = [target.program("bench_kernels"), *options]
+    options = list(options)
     for name, value in defaults.items():
         if not option_value(options, name):
-            command += [name, value]
-    return target.start([Step(command)])
+            options += [name, str(value)]
+    needs_cuda = option_value(options, "--place").lower() in ("device", "gpu", "cuda") or "--needs-gpu" in options
+    program = target.program("bench_kernels", needs_cuda)
+    target.check("bench_kernels", options)
+    return target.start([Step([program, *options])])
 
 
 def training(target: Target, parts: list[str], ranks: int, data: str | None) -> int:
@@ -57,6 +62,8 @@ def training(target: Target, parts: list[str], ranks: int, data: str | None) -> 
         steps.append(Step([bench, "--training"], ranks))
     if "memory" in parts:
         steps += _memory_steps(bench, ranks, data_options)
+    for step in steps:
+        target.check("bench_train", step.command[1:], step.ranks or 1)
     if "start-up" in parts and not target.cluster:
         # Step 0 needs one evaluation, since all workers are equal. Evaluating one worker keeps the run short.
         one_step = [target.program("train"), "--workers", 16, "--epochs", 0.01, "--eval-workers", 1, *data_options]
@@ -111,8 +118,12 @@ def compare_with_pytorch(target: Target, models: list[str], device: str | None, 
     if not device:
         has_gpu = target.cluster.reserves_gpus if target.cluster else launch.gpus()
         device = "cuda" if has_gpu else "host"
-    script = PACKAGE / "bench/pytorch.py"
-    command = [task_python(), script, target.program("bench_train"), device, batch, repetitions, *models]
+    bench = target.program("bench_train", needs_cuda=device == "cuda")
+    known = target.check("bench_train", ["--list"]).split()
+    for model in models:
+        if known and model not in known:
+            raise unknown("model", model, known)
+    command = [task_python(), PACKAGE / "bench/pytorch.py", bench, device, batch, repetitions, *models]
     return target.start([Step(command)])
 
 
@@ -121,7 +132,7 @@ def gpu_day(target: Target, options: list[str]) -> int:
     only_lists = "--list" in options
     if not (target.cluster or target.dry_run or only_lists or launch.gpus()):
         raise Error("there is no CUDA device here; --cluster FILE submits to a node that has one")
-    launcher = launch.find_launcher(target.program("train"))
+    launcher = launch.find_launcher(target.program("train", needs_cuda=True))
     phases = option_value(options, "--phases") or GPU_TIMING_PHASES
 
     # Tests run in parallel, so there are more ranks than cores. gpu_day adds -np.
@@ -136,4 +147,8 @@ def gpu_day(target: Target, options: list[str]) -> int:
         *("--full", "--minutes=120", f"--phases={phases}", f"--out={RESULTS}/gpu", f"--python={task_python()}"),
         *options,
     ]
+    if target.cluster and target.build.is_dir():  # a dry run may have no build
+        planned = run_check([*command, "--list"])
+        for name in sorted(set(re.findall(r'"\$build"/bin/(\w+)', planned)) - {"train"}):
+            target.program(name, needs_cuda=True)
     return target.start([Step(command, on_device=True)])

@@ -1,16 +1,20 @@
-"""Runs the steps of a benchmark locally, submits them to Slurm, or prints them."""
+"""Runs the steps of a benchmark locally, submits them to Slurm, or prints them. A job is checked first."""
 
 from __future__ import annotations
 
+import os
 import shlex
+import subprocess
+import sys
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench import paths
+from skewbench import Error, paths
 from skewbench.launch import launch
-from skewbench.sweep import slurm
+from skewbench.launch.progress import say
+from skewbench.sweep import cluster_file, slurm
 
 RESULTS = paths.WORK / "results/bench"
 
@@ -35,6 +39,22 @@ def _unused_stem(name: str) -> Path:
         time.sleep(0.1)  # a loop may submit several jobs in a second
 
 
+def run_check(command: list) -> str:
+    """Runs a command that checks a job, without GPUs. Returns its output, and shows its warnings. Raises its Error."""
+    environment = os.environ | {"CUDA_VISIBLE_DEVICES": ""}
+    try:
+        done = subprocess.run(
+            list(map(str, command)), env=environment, capture_output=True, text=True, errors="replace"
+        )
+    except OSError as error:
+        raise Error(f"{command[0]} cannot be started: {error.strerror}") from None
+    if done.returncode:
+        raise Error(done.stderr.strip() or f"{command[0]} ended with exit code {done.returncode}")
+    for line in done.stderr.splitlines():
+        say(line, sys.stderr)
+    return done.stdout
+
+
 class Target:
     """Where a benchmark runs: on this machine, or on the cluster of a cluster file."""
 
@@ -46,16 +66,35 @@ class Target:
             slurm.require_slurm()
         self.build = self.cluster.build if self.cluster else paths.BUILD
         self.stem = _unused_stem(name)
+        self._has_warned = False
 
-    def program(self, name: str) -> Path:
-        """Returns the path of a compiled program. Raises Error if it is not built, except in a dry run."""
+    def program(self, name: str, needs_cuda: bool = False) -> Path:
+        """Returns the path of a compiled program. Raises Error if it is not built, except in a dry run.
+
+        The same holds if a job needs CUDA, and the program has none.
+        """
         path = self.build / "bin" / name
         if self.cluster:
-            self.cluster.require(path, self.dry_run)
+            self.cluster.require(path, self.dry_run, needs_cuda)
             paths.require_current(path)
         elif not self.dry_run:
             paths.program(name)
         return path
+
+    def check(self, name: str, options: list, ranks: int = 1) -> str:
+        """Raises Error if the program `name` would reject its options in a job of `ranks` ranks. Returns its output.
+
+        It asks this machine's build, since that of the compute nodes may not run here. A local run needs no check.
+        """
+        if not self.cluster:
+            return ""
+        program = paths.BUILD / "bin" / name
+        if self.dry_run and not program.exists():
+            if not self._has_warned:
+                say(f"warning: the options are not checked without {program}", sys.stderr)
+            self._has_warned = True
+            return ""
+        return run_check([paths.program(name), f"--check={ranks}", *options])
 
     def start(self, steps: list[Step], nodes: int | None = None) -> int:
         """Runs, submits or prints the steps. A failed step does not stop the others. Returns the exit code."""
@@ -90,12 +129,13 @@ class Target:
     def _submit(self, cluster: slurm.Cluster, steps: list[Step], nodes: int | None) -> None:
         ranks = max(1, *(step.ranks for step in steps))
         options = [f"--job-name=bench-{self.name}", slurm.output_option(RESULTS, f"{self.stem.name}.out")]
-        lines = [cluster.header(cluster.allocation(ranks, nodes), options) + "status=0"]
+        lines = []
         for step in steps:
             if step.heading:
                 lines.append(f"echo {shlex.quote(step.heading)}")
             lines.append(f"{shlex.join(self._launch_line(step))} || status=$?")
-        text = "\n".join([*lines, "exit $status"])
+        text = cluster.header(cluster.allocation(ranks, nodes), options) + cluster_file.oversubscription_comment(lines)
+        text += "\n".join(["status=0", *lines, "exit $status"])
         if self.dry_run:
             print(text)
             return

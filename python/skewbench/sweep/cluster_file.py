@@ -6,14 +6,15 @@ import contextlib
 import math
 import re
 import shlex
+import sys
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import Error
 from skewbench.launch import launch
-from skewbench.launch.progress import note
+from skewbench.launch.progress import say
 from skewbench.names import unknown
-from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, relative
+from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, lacks_cuda, relative
 from skewbench.sweep import case_state, sweep_cases
 from skewbench.sweep.case import Case
 from skewbench.toml_file import read_toml, with_lower_keys
@@ -23,6 +24,11 @@ TYPE_NAMES = {str: "a string", int: "a non-negative integer", list: "a list of s
 FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
 MAX_WARNING_SECONDS = 65535  # the limit of sbatch's --signal
 SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
+OVERSUBSCRIPTION = """\
+# mpirun's --oversubscribe and overload-allowed let Open MPI start even if it
+# counts fewer slots or cores than ranks. Unlike sbatch's --oversubscribe,
+# they do not share the job's resources with other jobs.
+"""
 
 
 @dataclass(frozen=True)
@@ -155,19 +161,31 @@ class Cluster:
             options += ["--map-by", f"slot:PE={threads}"]
         return words + options
 
-    def require(self, program: Path, dry_run: bool) -> None:
-        """Raises Error if a program is not built. A dry run only prints a note."""
-        if program.exists():
+    def require(self, program: Path, dry_run: bool, needs_cuda: bool = False) -> None:
+        """Raises Error if a program is not built, or lacks the CUDA that its job needs. A dry run only warns."""
+        if not program.exists():
+            problem = "is not built;"
+        elif needs_cuda and lacks_cuda(program):
+            problem = "was built without CUDA, which the job needs; put nvcc on the PATH and"
+        else:
             return
-        build = program.parents[1]
-        folder = build.name if build.parent == ROOT else relative(build)
-        make = f"make build BUILD={shlex.quote(folder)}"
-        if build == self.build != BUILD:
-            make += f" MARCH={self.march}"
-        message = f"{relative(program)} is not built; run `{make}`"
+        message = f"{relative(program)} {problem} {self._how_to_build(program)}"
         if not dry_run:
             raise Error(message)
-        note(message)
+        say(f"warning: {message}", sys.stderr)
+
+    def _how_to_build(self, program: Path) -> str:
+        build = program.parents[1]
+        if build == ROOT / "build":
+            return "run `make build`" if IN_CLONE else "install skewbench again"
+        folder = build.name if build.parent == ROOT else relative(build)
+        march = f" MARCH={self.march}" if build == self.build != BUILD else ""
+        return f"run `make build BUILD={shlex.quote(folder)}{march}`"
+
+
+def oversubscription_comment(launch_lines: list[str]) -> str:
+    """Returns the comment with which a job script explains --oversubscribe, or "" if no line has that option."""
+    return OVERSUBSCRIPTION if any("--oversubscribe" in line for line in launch_lines) else ""
 
 
 def read_cluster(path: str | Path) -> Cluster:

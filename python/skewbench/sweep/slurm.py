@@ -23,7 +23,7 @@ from skewbench.paths import BUILD, relative
 from skewbench.results import liveness
 from skewbench.sweep import case_state, sweep_cases, sweeps
 from skewbench.sweep.case import Case
-from skewbench.sweep.cluster_file import Allocation, Cluster, check_warning, read_cluster
+from skewbench.sweep.cluster_file import Allocation, Cluster, check_warning, oversubscription_comment, read_cluster
 from skewbench.sweep.expansion import Sweep
 from skewbench.sweep.job_files import JobFiles
 from skewbench.sweep.runner import note_named_builds
@@ -136,6 +136,7 @@ class JobArray:
         ]
         return (
             cluster.header(self.allocation, options, without_modules="modules_failed=yes")
+            + oversubscription_comment(self.lines)
             + f"cases={shlex.quote(relative(path.with_suffix('.txt')))}\n"
             + f"per_job={per_job} ranks={ranks} gpus={ranks * cluster.gpus_per_rank}\n"
             + f"source {shlex.quote(relative(self.body))}\n"
@@ -261,7 +262,7 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
     for case in due:
         _use_cluster_build(case, cluster)
     for program in sorted({case.train for case in due}):
-        cluster.require(program, dry_run)
+        cluster.require(program, dry_run, needs_cuda=any(case.on_device for case in due if case.train == program))
     if not snapshot.knows_jobs and not dry_run:
         raise Error(
             "squeue does not answer, so cases might be submitted twice. Is this a login node? If a script in "

@@ -156,6 +156,73 @@ def test_a_job_uses_all_reserved_gpus_or_warns(cli, tmp_path, options, line):
     assert ("reserves GPUs" in done.stderr) == ("host" in line)
 
 
+@pytest.fixture
+def submit(cli, tmp_path):
+    """Runs `bench ... --cluster` where MPI cannot start. The programs of the compute nodes must not be started."""
+    (tmp_path / "build").symlink_to(BUILD)
+    for name in ("train", "comm_bench", "bench_kernels", "bench_train"):
+        write_file(tmp_path / "build-v3/bin" / name, "#!/bin/sh\nexit 1\n", executable=True)
+    write_file(tmp_path / "bin/sbatch", "#!/bin/sh\ntouch submitted; echo 7\n", executable=True)
+    write_file(tmp_path / "gpu.toml", 'time = "9"\nranks-per-node = 4\ngpus-per-rank = 1\nmarch = "v3"\n')
+    variables = {
+        "SKEWBENCH_BUILD": str(tmp_path / "build"),
+        "PATH": f"{tmp_path}/bin:{os.environ['PATH']}",
+        "OMPI_MCA_pml": "none",
+    }
+    return lambda words, code=0: cli("bench", *words.split(), "--cluster", "gpu.toml", code=code, **variables)
+
+
+@pytest.mark.parametrize(
+    "words, error",
+    [
+        ("comm --nodes 8 --sizes banana", "banana"),
+        ("comm --operations gosip --dry-run", "did you mean 'gossip'"),
+        ("comm --second 1", "not expected"),
+        ("comm --nodes 8 --topologies social_network --workers 64", "32"),
+        ("kernels --models lenet --only nothing --place host", "no row matches"),
+        ("train --only training --ranks 1", "at least 2 ranks"),
+        ("train --only memory --ranks 32", "at most 16 ranks"),
+        ("pytorch lenett", "did you mean 'lenet'"),
+        ("gpu --phases kernel", "unknown phase"),
+    ],
+)
+def test_a_job_with_wrong_options_is_not_submitted(submit, tmp_path, words, error):
+    done = submit(words, code=1)
+    assert error in done.stderr
+    assert not done.stdout
+    assert not (tmp_path / "submitted").exists()
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "comm --nodes 8 --topologies torus --workers 36 --transports nccl --sizes 64G",
+        "kernels --models lenet --only device/vendor --needs-gpu",
+        "pytorch lenet",
+        "gpu",
+    ],
+)
+def test_a_job_needs_cuda_in_its_build_but_no_gpu_here(submit, tmp_path, words):
+    records = [tmp_path / f"build-v3/bin/.{name}.cuda" for name in ("comm_bench", "bench_kernels", "bench_train")]
+    for record in records:
+        record.write_text("\n")
+    assert re.search("without CUDA.*`make build", submit(words, code=1).stderr)
+    done = submit(f"{words} --dry-run")
+    assert done.stderr.startswith("warning: build-v3/bin/")
+    assert "#SBATCH" in done.stdout
+    assert not (tmp_path / "submitted").exists()
+    for record in records:
+        record.write_text("-lcudart_static\n")
+    assert "warning" not in submit(words).stderr
+    assert (tmp_path / "submitted").exists()
+
+
+def test_a_job_draws_nothing_and_explains_its_oversubscription(cli, tmp_path):
+    script = cli("bench", "comm", "--cluster", "jobs/clusters/cpu.toml", "--dry-run").stdout
+    assert re.search(r"^echo .*skewbench report results/bench/comm-\S+\.h5'\n.*comm_bench .*\nexit", script, re.M)
+    assert ("\n# mpirun's --oversubscribe" in script) == bool(re.search(r"-np .*--oversubscribe", script))
+
+
 @pytest.mark.cuda
 def test_mpi_and_nccl_are_verified_on_emulated_gpus(tmp_path):
     program = str(BUILD / "cuda_on_cpu/bin/comm_bench")

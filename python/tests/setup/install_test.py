@@ -29,6 +29,7 @@ for last; do :; done
 case $last in TARGETS=*) ;; *) exec {make} "$@" ;; esac
 for program in ${{last#*=}}; do install -D /dev/null $program; done
 cp {train} ${{program%/*}}
+echo >${{program%/*}}/.train.cuda
 """
 
 
@@ -75,6 +76,8 @@ def use_elsewhere(call, command, work, revision):
 
     assert skewbench("--version") == f"skewbench {__version__}\n"
     assert str(work) in skewbench("sweep submit tiny.toml --cluster jobs/clusters/cpu.toml --dry-run")
+    on_gpus = skewbench("sweep submit tiny.toml --cluster jobs/clusters/gpu.toml --dry-run")
+    assert re.search("without CUDA.* install skewbench again", " ".join(on_gpus.split()))
     skewbench("sweep run tiny.toml --ranks 1")
     (result,) = work.glob("results/runs/tiny/*.h5")
     with h5py.File(result) as file:

@@ -225,19 +225,21 @@ def test_cases_of_one_job_end_fail_and_stop_independently(folder):
     assert sorted(work.starts()) == ["fail", "fail", "hang", "hang", "iid"]
 
 
-def test_one_job_times_gossip_on_one_and_two_nodes_and_draws_it(folder):
+def test_one_job_times_gossip_on_one_and_two_nodes_and_leaves_the_drawing_to_the_user(folder):
     write_file(folder / "cluster.toml", 'time = "10:00"\nbinding = "none"\n')
     rows = ("--operations", "gossip", "--transports", "neighbours", "--sizes", "4,4KB", "--seconds", "0.01")
     with LocalSlurm(folder, nodes=2, cpus=1) as cluster:
         output = skewbench(cluster, "bench", "comm", "--cluster", "cluster.toml", "--nodes", "1,2", *rows)
         cluster.wait("an empty queue", lambda: not queue(cluster))
         states = cluster.ask("squeue", "--noheader", "--states=all", "--format=%T")
-    log = folder / "submitted" / output.split()[-1]
+    log = folder / "submitted" / re.search(r"will write (\S+)", output)[1]
     assert states == "COMPLETED\n", log.read_text()
     assert log.read_text().count("# gossip on ring") == 2
     result = comm_results.read(log.with_suffix(".h5"))
     assert (result.facts["ranks"], result.facts["node_list"]) == ("2", "n[1-2]")
     assert [row["ranks"] for row in result.rows] == [1, 1, 2, 2]
-    assert log.with_name(f"{log.stem}-report").joinpath("figures/ranks.svg").exists()
     assert log.with_suffix(".network.csv").exists()
-    assert f"{log.stem}-report/report.html" in log.read_text()
+    figure = log.with_name(f"{log.stem}-report") / "figures/ranks.svg"
+    assert not figure.exists()
+    skewbench(cluster, *output.split()[-2:])
+    assert figure.exists()

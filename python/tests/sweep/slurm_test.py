@@ -227,7 +227,7 @@ def test_a_dry_run_writes_nothing_and_prints_what_is_submitted(work):
 @pytest.mark.parametrize("example", ["jobs/clusters/cpu.toml", "jobs/clusters/gpu.toml"])
 def test_an_example_takes_the_users_build(work, example):
     work.write('[[grid]]\nskew = "iid"\n')
-    assert "note:" not in work.sweep("submit", "--cluster", example, "--dry-run")
+    assert not re.search("note:|warning:", work.sweep("submit", "--cluster", example, "--dry-run"))
     work.sweep("submit", "--cluster", example)
     assert re.search(r"/build-\w{8}/bin/train ", (work.results / "slurm/1.txt").read_text())
 
@@ -243,10 +243,26 @@ def test_only_a_dry_run_does_without_the_build_for_the_nodes(work):
     work.write('[[grid]]\nskew = "iid"\n')
     advice = "is not built; run `make build BUILD=build-znver3 MARCH=znver3`"
     printed = submit(work, 'march = "znver3"', "--dry-run")
-    assert advice in printed
+    assert advice in " ".join(printed.split())
     assert "mpirun -np 1 --bind-to core build-znver3/bin/train " in printed
     assert submit(work, 'march = "znver3"', code=1).endswith(f"skewbench: build-znver3/bin/train {advice}\n")
     assert not (work.root / "build-znver3").exists()
+
+
+def test_a_job_on_gpus_needs_cuda_in_the_build_for_the_nodes(work):
+    work.write('[[grid]]\nskew = "iid"\n')
+    for build in ("build", "build-v3"):
+        write_file(work.root / build / "bin/.train.cuda", "\n")
+    write_file(work.root / "build-v3/bin/train", "#!/bin/sh\ntouch started\n", executable=True)
+    cluster = 'gpus-per-rank = 1\nmarch = "v3"'
+    error = r"build-v3/bin/train was built without CUDA.* `make build BUILD=build-v3 MARCH=v3`"
+    assert re.search(f"warning: {error}", " ".join(submit(work, cluster, "--dry-run").split()))
+    assert re.search(error, submit(work, cluster, code=1))
+    assert not (work.bin / "sbatch.seen").exists()
+    submit(work, cluster, "--set", "device=cpu")
+    write_file(work.root / "build-v3/bin/.train.cuda", "-lcudart_static\n")
+    submit(work, cluster)
+    assert not (work.root / "started").exists()
 
 
 def test_an_example_is_found_from_any_folder(tmp_path, monkeypatch):
