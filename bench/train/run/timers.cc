@@ -23,10 +23,12 @@ std::size_t own_column_entry(const exchange::Communicator& communicator) {
 }  // namespace
 
 void Timers::gather_into(EvaluationRow& row, std::vector<std::span<std::byte>> arrays) const {
+  exchange::PhaseSeconds seconds = seconds_;
+  seconds.mix += seconds.encode + seconds.decode;  // these have no columns
   for (const auto& [phase, column] : kPhases) {
     const bool is_measured = !on_device_ || phase == &exchange::PhaseSeconds::evaluation;
     (row.*column).assign(static_cast<std::size_t>(communicator_.size()), 0);
-    (row.*column).at(own_column_entry(communicator_)) = is_measured ? seconds_.*phase : std::nan("");
+    (row.*column).at(own_column_entry(communicator_)) = is_measured ? seconds.*phase : std::nan("");
     arrays.push_back(exchange::writable_bytes(row.*column));
   }
   exchange::merge_ranks(communicator_, arrays);

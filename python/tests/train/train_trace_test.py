@@ -60,6 +60,7 @@ class TraceTest(FolderTest):
                 self.assertEqual({span["args"]["step"] for span in spans}, set(range(7)))
                 seconds = self.own_seconds(spans)
                 self.assertEqual(set(seconds), {"compute", "encode", "exchange", "wait", "decode", "mix", "evaluation"})
+                seconds["mix"] += seconds["encode"] + seconds["decode"]
                 for phase in ("compute", "exchange", "wait", "mix", "evaluation"):
                     self.assertAlmostEqual(
                         seconds[phase], traced[f"seconds_{phase}"][-1, rank], delta=2e-9 * len(spans), msg=phase
