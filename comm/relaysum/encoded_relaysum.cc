@@ -133,7 +133,6 @@ void EncodedRelaySum<T>::encode_remote_edges(const Tile& tile) {
 /// These messages are read at once, so every tile uses the start of their buffers, which stays in the cache.
 template <class T>
 void EncodedRelaySum<T>::encode_local_edges(const Tile& tile) {
-  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
   for (auto& [edge, message] : tile.lane.messages)
     if (exchange_.placement().hosts(edge.to)) encode_change(tile, edge, message.data());
 }
@@ -141,7 +140,6 @@ void EncodedRelaySum<T>::encode_local_edges(const Tile& tile) {
 /// Updates the receivers' estimates. All messages of the tile must have been formed from the old ones.
 template <class T>
 void EncodedRelaySum<T>::update_received(const Tile& tile) {
-  const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::decode);
   const exchange::Placement& placement = exchange_.placement();
   for (int i = placement.first(); i < placement.last(); ++i)
     for (const int j : tile.lane.tree->in(i)) {
@@ -168,6 +166,7 @@ void EncodedRelaySum<T>::begin(exchange::VectorOf<const T> source) {
 }
 
 /// Waits for the other ranks, and computes the results from the new estimates.
+/// All of that counts as mixing, because a timer for each tile would flood a trace.
 template <class T>
 void EncodedRelaySum<T>::finish_round(const std::vector<Result>& results) {
   exchange_.end();

@@ -66,6 +66,15 @@ class TraceTest(FolderTest):
                         seconds[phase], traced[f"seconds_{phase}"][-1, rank], delta=2e-9 * len(spans), msg=phase
                     )
 
+    def test_a_larger_model_has_no_more_spans(self):
+        spans = []
+        for side in (8, 16):
+            options = [word.replace("8x8", f"{side}x{side}") for word in SMALL]
+            self.train(*options, "--algorithm=relaysgd", "--codec=int8", f"--out={side}.h5", f"--trace={side}.json")
+            events = json.loads((self.folder / f"{side}.json").read_text())["traceEvents"]
+            spans.append(sum(event["name"] in ("encode", "decode", "mix") for event in events))
+        self.assertEqual(spans[0], spans[1])
+
     def test_a_long_run_is_cut_off(self):
         done = self.train(
             "--dataset",
