@@ -292,6 +292,8 @@ TEST(Plan, TheDefaultRunCoversEverySchemeOverSizes) {
                                "binary_tree/auto/relay_sum", "complete/auto/all_reduce",
                                "complete/auto/all_reduce_library", "ring/auto/gossip:sign"})
       EXPECT_GE(sizes[series], 3) << series << " on " << ranks;
+    // Codecs run on 32 ranks, which are then spread over 8 hosts.
+    EXPECT_EQ(sizes.contains("complete/auto/all_reduce:int8:group=4"), ranks == 128);
   }
 }
 

@@ -132,6 +132,16 @@ class SameBits(HostsTest):
             self.assertLessEqual(file["wire_bytes"][-1].sum() / file["step"][-1], 3 * 2 * vector_bytes)
         self.assert_bits_of_one_host(out, changes)
 
+    def test_an_encoded_all_reduce_that_sends_more_names_the_group_that_sends_less(self):
+        launcher = self.make_hosts(2).launcher(TRAIN, ranks_per_host=2)
+        changes = WIDE | SCHEMES["all_reduce"] | {"workers": "16", "codec": "bf16"}
+        plain, grouped = self.folder / "no_groups.h5", self.folder / "groups.h5"
+        self.finish(self.start(SMALL | changes, 4, plain, launcher=launcher))
+        self.assertRegex(environment_of(plain)["warning"], "1.50 times as much .* --codec bf16:group=8 would send 0.33")
+        changes["codec"] = "bf16:group=8"
+        self.assertNotIn("as much", self.finish(self.start(SMALL | changes, 4, grouped, launcher=launcher)))
+        self.assert_bits_of_one_host(grouped, changes)
+
 
 class Faults(HostsTest):
     def test_a_killed_rank_ends_the_run_and_fewer_hosts_resume_it(self):

@@ -71,6 +71,13 @@ class ClientSampling(RunTest):
         np.testing.assert_array_equal(models[-1], models[0])
 
 
+class Divergence(RunTest):
+    def test_rounding_hides_no_nan(self):
+        for algorithm, codec in (("d_psgd", "int4"), ("relaysgd", "int4"), ("all_reduce_sgd", "int8:group=3")):
+            _, attributes = contents(self.result(1, ("algorithm", algorithm), ("codec", codec), ("lr", "1e20")))
+            self.assertEqual(attributes["verdict"], "DIVERGED", algorithm)
+
+
 class BatchNorm(RunTest):
     def test_int8_is_bit_identical_on_other_rank_counts(self):
         shared = {"dataset": "synthetic:12x12x1,4,84,40", "model": "lenet5", "norm": "batch", "codec": "int8"}
