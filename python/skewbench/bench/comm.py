@@ -8,6 +8,7 @@ import os
 import re
 import shlex
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from skewbench import Error
@@ -176,12 +177,12 @@ def quick_table(result: comm_results.CommResult) -> layout.Block:
     return layout.Block(title, ["operation", "transport", "workers", *sizes], rows, labels=2, notes=notes)
 
 
-def report(result: comm_results.CommResult, folder: Path | None = None) -> None:
+def report(result: comm_results.CommResult, folder: Path | None = None, formats: Sequence[str] = ()) -> None:
     """Prints the findings of a result, and writes its report into `folder`, by default NAME-report beside it."""
     folder = folder or result.path.with_name(f"{result.path.stem}-report")
     layout.show(*comm_report.summary_tables(result), *map(layout.wrap, comm_report.findings(result)))
     with Spinner("Drawing the figures"):
-        comm_report.write(result, folder)
+        comm_report.write(result, folder, formats)
     print(f"\nresult: {os.path.relpath(result.path)}")
     print(f"report: {os.path.relpath(folder / 'report.html')}")
     show_network(result)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import collections
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from skewbench.bench import codec_costs, comm_results, host_links
@@ -105,12 +105,12 @@ def _rows_table(rows: list[dict]) -> Block:
     return Block("All rows", list(cells[0]), [list(row.values()) for row in cells], 3, notes)
 
 
-def write(result: CommResult, folder: Path) -> None:
-    """Writes figures/ and report.html into `folder`."""
+def write(result: CommResult, folder: Path, formats: Sequence[str] = ()) -> None:
+    """Writes figures/ and report.html into `folder`. Figures are written as SVG, and in the other `formats`."""
     from skewbench.bench import comm_figure  # Matplotlib is slow to load, and tables do not need it
     from skewbench.report import figures, report
 
-    drawings = figures.save_drawings(comm_figure.drawings(result), folder / "figures")
+    drawings = figures.save_drawings(comm_figure.drawings(result), folder / "figures", formats)
     report.write_page(
         "bench/templates/comm.html",
         folder,

@@ -56,6 +56,13 @@ MAX_LINES = 80  # of tables in the terminal
     help="Accuracy at which bytes and time are taken. [from the sweep file, else 80]",
 )
 @click.option(
+    "--figures",
+    "figure_formats",
+    type=click.Choice(["svg", "pdf", "png"]),
+    multiple=True,
+    help="Write the figures in this format, in addition to SVG. May be repeated.",
+)
+@click.option(
     "--out",
     type=click.Path(file_okay=False, path_type=Path),
     metavar="DIR",
@@ -69,6 +76,7 @@ def command(
     metric: str,
     clock: str | None,
     target: float | None,
+    figure_formats: tuple[str, ...],
     out: Path | None,
 ) -> None:
     """Make the tables, figures and HTML page of results.
@@ -81,11 +89,13 @@ def command(
         skewbench report ring.h5 chain.h5 --out ring-or-chain
         skewbench report results/stored/scaling.csv --brief --format latex
     """
+    if figure_formats and (format or table_name):
+        raise Error("--format and --table write no files, so omit them or --figures")
     benchmarks = comm_results.find(map(paths.find, sources))
     if benchmarks:
         if brief or metric != "mean" or clock or target is not None:
             raise Error("--brief, --metric, --clock and --target apply to training runs, not to `bench comm`")
-        _report_benchmark(benchmarks, table_name, format, out)
+        _report_benchmark(benchmarks, table_name, format, out, figure_formats)
         return
 
     if clock == "simulated":
@@ -100,8 +110,8 @@ def command(
     if metric == "own" and not grid.own_score_names:
         raise Error("--metric own needs runs that were trained with --eval-own")
     if metric in grid.metric_names:
-        if table_name or brief or out:
-            raise Error(f"--metric {metric} prints only its own table, so omit --table, --brief and --out")
+        if table_name or brief or out or figure_formats:
+            raise Error(f"--metric {metric} prints only its own table, so omit --table, --brief, --figures and --out")
         table_name = METRIC_PREFIX + metric
     no_costs = table.why_no_costs(sweep, grid, target)
     if table_name == "cost" and no_costs:
@@ -142,10 +152,12 @@ def command(
     tuning = answer.tuning_advice(sweep, grid)
     if tuning:
         layout.show(f"\n{layout.wrap(tuning.text)}\n  {tuning.command}")
-    write(sweep, grid, tables, out or sweep.folder)
+    write(sweep, grid, tables, out or sweep.folder, figure_formats)
 
 
-def _report_benchmark(files: list[Path], table_name: str | None, format: str | None, out: Path | None) -> None:
+def _report_benchmark(
+    files: list[Path], table_name: str | None, format: str | None, out: Path | None, figure_formats: Sequence[str]
+) -> None:
     if len(files) > 1:
         raise Error(
             f"these are {len(files)} results of `bench comm`: name one, such as {files[-1]}, "
@@ -153,7 +165,7 @@ def _report_benchmark(files: list[Path], table_name: str | None, format: str | N
         )
     result = comm_results.read(files[0])
     if not table_name and not format:
-        comm.report(result, out)
+        comm.report(result, out, figure_formats)
         return
     blocks = comm_report.tables(result)
     table_name = table_name or ("codecs" if "codecs" in blocks else "rows")
@@ -196,17 +208,20 @@ def load(sources: tuple[str, ...]) -> SweepResults:
     return sweep
 
 
-def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
+def write(
+    sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path, figure_formats: Sequence[str]
+) -> None:
     """Writes the report, and says where it is."""
     with Spinner("Drawing the figures"):
         from skewbench.report import report  # Matplotlib is slow to load, and tables do not need it
 
-        report.write(sweep, grid, blocks, folder)
+        report.write(sweep, grid, blocks, folder, figure_formats)
     if folder.is_relative_to(Path.cwd()):
         folder = folder.relative_to(Path.cwd())
+    formats = ", ".join(sorted({"svg", *figure_formats})).upper() if figure_formats else "SVG; --figures pdf adds PDF"
     lines = [
         f"report:  {folder / 'report.html'}",
-        f"figures: {folder / 'figures'}/ (PDF, SVG, PNG)",
+        f"figures: {folder / 'figures'}/ ({formats})",
         f"numbers: {folder / 'evaluations.csv'}",
     ]
     layout.show("\n" + "\n".join(lines))

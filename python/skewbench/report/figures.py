@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -42,12 +42,16 @@ class Drawing:
     caption: str
 
 
-def draw_figures(grid: Grid, folder: Path, claim: Claim | None = None) -> dict[str, Drawing]:
-    """Writes each figure that has data to FOLDER/NAME.svg, .pdf and .png, and returns them by name."""
-    return save_drawings(_drawings(grid, claim), folder)
+def draw_figures(
+    grid: Grid, folder: Path, claim: Claim | None = None, formats: Sequence[str] = ()
+) -> dict[str, Drawing]:
+    """Writes each figure that has data to FOLDER/NAME.svg and in the other `formats`, and returns them by name."""
+    return save_drawings(_drawings(grid, claim), folder, formats)
 
 
-def save_drawings(named: Iterator[tuple[str, Drawing | None]], folder: Path) -> dict[str, Drawing]:
+def save_drawings(
+    named: Iterator[tuple[str, Drawing | None]], folder: Path, formats: Sequence[str] = ()
+) -> dict[str, Drawing]:
     """Runs a generator of drawings in the common style, and saves them in place of the folder's earlier figures."""
     folder.mkdir(parents=True, exist_ok=True)
     _remove_earlier_figures(folder)
@@ -55,7 +59,7 @@ def save_drawings(named: Iterator[tuple[str, Drawing | None]], folder: Path) -> 
     with plt.rc_context(figure_style.STYLE), open(folder / DRAWN, "w", buffering=1, encoding="utf-8") as drawn:
         for name, drawing in named:
             if drawing is not None:
-                files = [folder / f"{name}.{kind}" for kind in ("svg", "pdf", "png")]
+                files = [folder / f"{name}.{kind}" for kind in sorted({"svg", *formats})]
                 figure_style.save(drawing.figure, *files)
                 drawn.writelines(f"{file_checksum.checksum(str(file))} {file.name}\n" for file in files)
                 drawings[name] = drawing

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from pathlib import Path
 
 import jinja2
@@ -18,9 +19,14 @@ PIXELS_PER_POINT = 1.6  # the same for all figures, so that their font sizes mat
 PHASES = ("compute", "exchange", "wait", "mix", "evaluation")
 
 
-def write(sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path) -> None:
-    """Writes figures/, evaluations.csv and report.html into `folder`. The first of `blocks` is the main table."""
-    drawings = figures.draw_figures(grid, folder / "figures", sweep.claim)
+def write(
+    sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path, formats: Sequence[str] = ()
+) -> None:
+    """Writes figures/, evaluations.csv and report.html into `folder`.
+
+    The first of `blocks` is the main table. Figures are written as SVG, and in the other `formats`.
+    """
+    drawings = figures.draw_figures(grid, folder / "figures", sweep.claim, formats)
     evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
     write_page(
         "report/templates/report.html",

@@ -243,7 +243,7 @@ def test_earlier_figures_go_and_the_users_files_stay(runs, tmp_path, monkeypatch
     write_two_seeds(runs)
     folder = tmp_path / "figures"
     monkeypatch.setattr(figures, "FIGURES", [figures.by_epochs])
-    figures.draw_figures(runs.grid(), folder)
+    figures.draw_figures(runs.grid(), folder, formats=["pdf"])
     (folder / "mine.png").write_text("added")
     (folder / "by_epochs.svg").write_text("edited")
     monkeypatch.setattr(figures, "FIGURES", [])

@@ -52,9 +52,9 @@ def no_figures(monkeypatch):
 def report_of(monkeypatch):
     """Runs the command on a loaded sweep, and returns the printed text and the page."""
 
-    def run(sweep):
+    def run(sweep, *options):
         monkeypatch.setattr(sweep_cases, "load_sweep", lambda _: sweep)
-        return report("s.toml"), (sweep.folder / "report.html").read_text(encoding="utf-8")
+        return report("s.toml", *options), (sweep.folder / "report.html").read_text(encoding="utf-8")
 
     return run
 
@@ -93,8 +93,15 @@ def test_a_mixed_sweep_gives_every_case_and_figure_in_one_page(runs, report_of):
     assert links | set(re.findall(r"url\((#[^)]+)\)", text)) <= set(ids)
 
     names = ("by_skew", "by_epochs", "by_bytes", "by_time", "consensus", "classes")
-    expected = {f"{name}.{ending}" for name in names for ending in ("svg", "pdf", "png")}
+    expected = {f"{name}.svg" for name in names}
     assert {path.name for path in (runs.folder / "figures").iterdir()} == expected | {".drawn"}
+
+
+def test_other_formats_of_figures_are_written_on_request(runs, report_of, monkeypatch):
+    monkeypatch.setattr(figures, "FIGURES", (figures.by_epochs,))
+    runs.write()
+    report_of(runs.load(), "--figures", "pdf", "--figures", "png")
+    assert {path.suffix for path in runs.folder.glob("figures/by_epochs.*")} == {".svg", ".pdf", ".png"}
 
 
 def test_the_page_opens_with_the_answer_and_the_graphs(runs, report_of, monkeypatch):
