@@ -87,7 +87,10 @@ def draw(
         by_title[title].append(curve)
 
     width = PANEL_WIDTHS.get(len(by_title), 2)
-    figure, panels, columns = figure_style.panels(len(by_title), x_axis.label, width=width, height=2.2, sharey=True)
+    skews = len({curve.skew for curve in curves})
+    has_row_per_size = has_several_sizes and skews in (3, 4)
+    columns = skews if has_row_per_size else None
+    figure, panels, columns = figure_style.panels(len(by_title), x_axis.label, columns, width, height=2.2, sharey=True)
     for panel, (title, members) in zip(panels, by_title.items()):
         panel.set_title(title)
         for curve in members:

@@ -13,7 +13,7 @@ import numpy as np
 from skewbench import Error, file_checksum
 from skewbench.report import curves, figure_style, findings_report, methods, speed_up, table, worker_graphs
 from skewbench.report.curves import Curve, Quantity
-from skewbench.report.figure_style import QUIET, plt, ticker
+from skewbench.report.figure_style import QUIET, LineEnd, patches, plt, ticker, transforms
 from skewbench.report.findings import Claim
 from skewbench.report.result_table import CLOCKS, METRICS, Grid, count_range
 from skewbench.results.input_names import stated_skew, stated_topology
@@ -31,6 +31,12 @@ DRAWN = ".drawn"  # in a folder of figures: a line "CHECKSUM NAME" for each file
 MAX_GRAPHS = 8
 GRAPHS_IN_A_ROW = 4
 MAX_BARS = 50  # in a panel; more values are drawn as dots
+MARKER = {"markersize": 4.5}  # of a last value
+CROSS: dict = {"marker": "x", "markersize": 6, "markeredgewidth": 1.8, "linestyle": "none", "zorder": 4}  # diverged
+CROSS_SPACING = 0.11  # inches
+TICK_CHARACTER = 0.065  # inches
+LOSS_COLOUR = "#e5484d"
+LARGE_LOSS = 10  # points; smaller losses never get the full colour, so that noise stays pale
 
 
 @dataclass
@@ -174,8 +180,12 @@ def _graph_name(run: Run) -> str:
     return "no links" if topology == "none" else methods.topology_name(topology).partition("@")[0]
 
 
+def _workers_text(count: int) -> str:
+    return "1 worker" if count == 1 else f"{count} workers"
+
+
 def _graph_subtitle(run: Run) -> str:
-    workers = "1 worker" if run.config["workers"] == "1" else f"{run.config['workers']} workers"
+    workers = _workers_text(int(run.config["workers"]))
     return workers if run.class_histogram is None else f"{workers}, {stated_skew(run.config)}"
 
 
@@ -208,7 +218,9 @@ def _graphs_caption(shown: list[tuple[Run, worker_graphs.Graph]]) -> list[str]:
 
 
 def by_epochs(grid: Grid) -> Drawing | None:
-    """The learning curves."""
+    """The learning curves. There are none if by_skew() shows the only evaluation after the start."""
+    if grid.has_accuracy and len(grid.skews) > 1 and all(run.evaluations <= 2 for run in grid.runs):
+        return None
     return _progress(grid, EPOCHS, "epochs")
 
 
@@ -243,104 +255,199 @@ def consensus(grid: Grid) -> Drawing | None:
     return Drawing(figure, "Consensus distance", caption)
 
 
-def _finished_curves(grid: Grid) -> list[Curve]:
-    return [curve for curve in curves.all_curves(grid) if curve.cell.finished]
+def _ended_curves(grid: Grid) -> list[Curve]:
+    """Returns the curves with a finished or a diverged seed."""
+    return [curve for curve in curves.all_curves(grid) if curve.cell.finished or curve.cell.diverged]
 
 
-def _draw_over_seeds(panel: plt.Axes, x: list[float], seeds: list[list[float]], style: dict) -> None:
-    """Draws the mean at each x, and whiskers from the lowest to the highest seed."""
-    panel.plot(x, [np.mean(values) for values in seeds], **style)
-    for position, values in zip(x, seeds):
-        if len(values) > 1:
-            panel.plot([position] * 2, [min(values), max(values)], color=style["color"], marker="_", linewidth=1)
+def _last_values(curve: Curve, quantity: Quantity) -> list[float]:
+    """Returns a value for each finished seed, or only NaN if there is none."""
+    return [quantity.values(run)[-1] for run in curve.cell.finished] or [np.nan]
 
 
-def _whiskers_caption(lines: list[Curve]) -> str:
-    seeds = count_range(len(curve.cell.finished) for curve in lines)
-    return "One seed." if seeds == "1" else f"Means over {seeds} seeds. Whiskers span the lowest to the highest seed."
+def _last_mean(curve: Curve, quantity: Quantity) -> float:
+    return float(np.mean(_last_values(curve, quantity)))
+
+
+def _draw_last_values(panel: plt.Axes, quantity: Quantity, points: list[tuple[int, Curve]], ticks: list[int]) -> None:
+    """Draws a line for each method through `points`, each an x and its curve. A tick without a value leaves a gap."""
+    by_name: dict[str, dict[int, list[float]]] = defaultdict(dict)
+    styles = {curve.name: curve.style for _, curve in points}
+    diverged = defaultdict(list)
+    for x, curve in points:
+        by_name[curve.name][x] = _last_values(curve, quantity)
+        if curve.cell.diverged:
+            diverged[x].append(curve.style["color"])
+    for name, values in by_name.items():
+        seeds = [values.get(x, [np.nan]) for x in ticks]
+        panel.plot(ticks, list(map(np.mean, seeds)), **styles[name] | MARKER)
+        panel.vlines(ticks, list(map(min, seeds)), list(map(max, seeds)), color=styles[name]["color"], linewidth=0.9)
+    assert isinstance(panel.figure, plt.Figure)
+    for x, colours in diverged.items():
+        for place, colour in enumerate(colours):
+            inches = CROSS_SPACING * (place - (len(colours) - 1) / 2)
+            shift = transforms.ScaledTranslation(inches, 0, panel.figure.dpi_scale_trans)
+            panel.plot(x, 0, **CROSS, color=colour, transform=panel.get_xaxis_transform() + shift, clip_on=False)
+
+
+def _line_ends(lines: list[Curve], quantity: Quantity) -> list[LineEnd]:
+    """Returns each method at its most workers and strongest skew, the highest first. Diverged ones come last."""
+    ends = {}
+    for curve in lines:
+        height = np.nan_to_num(_last_mean(curve, quantity), nan=-np.inf)
+        ends[curve.name] = LineEnd(height, curve.name, curve.style | MARKER)
+    return sorted(ends.values(), key=lambda end: -end.height)
+
+
+def _name_last_values(panel: plt.Axes, lines: list[Curve], quantity: Quantity) -> None:
+    ends = _line_ends(lines, quantity)
+    if any(curve.cell.diverged for curve in lines):
+        ends.append(LineEnd(-np.inf, "diverged", CROSS | {"color": figure_style.INK}))
+    figure_style.name_lines(panel, ends)
+
+
+def _last_values_caption(grid: Grid, lines: list[Curve]) -> str:
+    seeds = count_range(len(curve.cell.finished) for curve in lines if curve.cell.finished)
+    text = "One seed." if seeds == "1" else f"Means over {seeds} seeds. Whiskers span the lowest to the highest seed."
+    if any(curve.cell.diverged for curve in lines):
+        text += " A cross on the axis means that a seed diverged."
+    if any(not cell.finished and not cell.diverged for cell in grid.cells):
+        text += " Unfinished runs are not drawn."
+    if grid.stops_at_target:
+        text += " Some runs stop at a target, so these values do not rank the methods."
+    return text
+
+
+def _skew_panels(
+    skews: list[str], counts: list[int], min_width: float, height: float
+) -> tuple[plt.Figure, list[plt.Axes], int]:
+    """Returns figure_style.panels() with a panel for each number of workers, and the skews at x = 0, 1, ..."""
+    labels = []
+    for skew in skews:
+        parts = figure_style.drawable(skew).split(":", 1)
+        labels.append("\n".join(textwrap.fill(part, 10) for part in parts))
+    longest = max(len(line) for label in labels for line in label.splitlines())
+    width = max(len(skews) * longest * TICK_CHARACTER, min_width)
+    columns = len(counts) if len(counts) <= 4 else 3
+    figure, panels, _ = figure_style.panels(len(counts), "", columns, width, height, gap=0.2, sharey=True)
+    for panel, count in zip(panels, counts):
+        panel.set(title=_workers_text(count), xlim=(-0.5, len(skews) - 0.5))
+        panel.set_xticks(range(len(skews)), labels, fontsize=8.5)
+        panel.grid(axis="x", visible=False)
+    return figure, panels, columns
 
 
 def by_skew(grid: Grid) -> Drawing | None:
-    """The last accuracy at each skew, with the spread over seeds and the spread over workers drawn apart."""
-    lines = [curve for curve in _finished_curves(grid) if np.isfinite(curve.cell.accuracies(grid.metric)).all()]
-    if len({curve.skew for curve in lines}) < 2 or len({curve.workers for curve in lines}) > 1:
+    """The last accuracy against skew, with a line for each method and a panel for each number of workers."""
+    accuracy = _accuracy(grid)
+    lines = [curve for curve in _ended_curves(grid) if curve.cell.diverged or np.isfinite(_last_mean(curve, accuracy))]
+    skews = [skew for skew in grid.skews if any(curve.skew == skew for curve in lines)]
+    if len(skews) < 2 or not any(curve.cell.finished for curve in lines):
         return None
-    by_name = defaultdict(list)
-    for curve in lines:
-        by_name[curve.name].append(curve)
 
-    column_width = max(5.4 / len(grid.skews), 0.12 * len(by_name), 0.08 * max(map(len, grid.skews)))
-    figure, (panel,), _ = figure_style.panels(1, width=len(grid.skews) * column_width)
-    styles = {curve.name: {**curve.style, "linestyle": "none", "markersize": 5} for curve in lines}
-    has_bars = False
-    for place, (name, members) in enumerate(by_name.items()):
-        offset = 0.75 * ((place + 0.5) / len(by_name) - 0.5)  # side by side, so that no bar hides another
-        x = [grid.skews.index(curve.skew) + offset for curve in members]
-        style = styles[name]
-        for position, curve in zip(x, members):
-            workers = [run.accuracy_of_workers(grid.metric)[-1] for run in curve.cell.finished]
-            worst, best = np.mean([(values.min(), values.max()) for values in workers], axis=0)
-            panel.vlines(position, worst, best, color=style["color"], alpha=0.25, linewidth=8)
-            has_bars |= worst < best
-        _draw_over_seeds(panel, x, [curve.cell.accuracies(grid.metric) for curve in members], style)
+    counts = sorted({curve.workers for curve in lines})
+    figure, panels, columns = _skew_panels(skews, counts, min_width=3.2 if len(counts) == 1 else 1.6, height=2.8)
+    for panel, count in zip(panels, counts):
+        points = [(skews.index(curve.skew), curve) for curve in lines if curve.workers == count]
+        _draw_last_values(panel, accuracy, points, list(range(len(skews))))
+    for panel in panels[::columns]:
+        panel.set_ylabel(accuracy.label)
+    for panel in panels[-columns:]:
+        panel.set_xlabel("skew, mild to strong")
+    _name_last_values(panels[columns - 1], lines, accuracy)
 
-    panel.set_xticks(range(len(grid.skews)), [figure_style.drawable(_skew_tick(grid, skew)) for skew in grid.skews])
-    panel.set(xlim=(-0.5, len(grid.skews) - 0.5), ylim=(0, None), ylabel=_accuracy(grid).label)
-    panel.grid(axis="x", visible=False)
-    for column in range(1, len(grid.skews)):
-        panel.axvline(column - 0.5, color=QUIET, linewidth=0.6)
-    figure_style.legend_below(figure, styles)
-
-    caption = f"Markers show the {METRICS[grid.metric]} at the last evaluation. {_whiskers_caption(lines)} "
-    if has_bars:
-        caption += "Pale bars span the worst to the best worker, each as the mean over seeds. "
-    caption += (
-        "Label skew is the total variation distance of a worker's classes from those of all, as the mean over workers. "
-        "Diverged and unfinished runs are not drawn."
-    )
+    caption = f"Test accuracy ({METRICS[grid.metric]}) at the last evaluation. {_last_values_caption(grid, lines)}"
+    distances = [f"{distance:.2f} for {skew}" for skew in skews if (distance := grid.label_skew(skew)) is not None]
+    if distances:
+        caption += f" The mean total variation distance of a worker's classes from all data is {', '.join(distances)}."
     return Drawing(figure, "Accuracy against skew", caption)
 
 
-def _skew_tick(grid: Grid, skew: str) -> str:
-    measured = grid.label_skew(skew)
-    return skew if measured is None else f"{skew}\nlabel skew {measured:.2f}"
+def points_lost(grid: Grid) -> Drawing | None:
+    """A heat map of the accuracy that each method loses against its own runs on IID data."""
+    accuracy = _accuracy(grid)
+    ended = _ended_curves(grid)
+    on_iid = {(curve.name, curve.workers): _last_mean(curve, accuracy) for curve in ended if curve.skew == "iid"}
+    lines, losses = [], []
+    for curve in ended:
+        baseline = on_iid.get((curve.name, curve.workers), np.nan)
+        if curve.skew != "iid" and np.isfinite(baseline):
+            lines.append(curve)
+            losses.append(baseline - _last_mean(curve, accuracy))
+    if not np.isfinite(losses).any():
+        return None
+
+    names = [end.name for end in _line_ends(lines, accuracy)]
+    skews = [skew for skew in grid.skews if any(curve.skew == skew for curve in lines)]
+    counts = sorted({curve.workers for curve in lines})
+    figure, panels, _ = _skew_panels(skews, counts, min_width=1, height=0.28 * len(names))
+    full_colour = max(np.nanmax(losses), LARGE_LOSS)
+    for curve, loss in zip(lines, losses):
+        panel, x, y = panels[counts.index(curve.workers)], skews.index(curve.skew), names.index(curve.name)
+        if curve.cell.diverged:
+            panel.plot(x, y, **CROSS, color=figure_style.INK)
+        elif np.isfinite(loss):
+            opacity = 0.05 + 0.8 * max(loss, 0) / full_colour  # not a pale colour, so that it suits a dark page too
+            panel.add_artist(patches.Rectangle((x - 0.49, y - 0.47), 0.98, 0.94, facecolor=LOSS_COLOUR, alpha=opacity))
+            panel.text(x, y, f"{round(loss, 1) + 0.0:.1f}", ha="center", va="center_baseline")  # -0.0 + 0.0 is 0.0
+    for panel in panels:
+        panel.set_yticks(range(len(names)), list(map(figure_style.drawable, names)))
+        panel.set(ylim=(len(names) - 0.5, -0.5), frame_on=False)
+        panel.tick_params(length=0)
+        panel.grid(visible=False)
+    figure.suptitle(
+        "points of accuracy lost against IID data",
+        x=0,
+        y=1 + 0.5 / figure.get_figheight(),
+        ha="left",
+        fontsize="medium",
+    )
+
+    caption = (
+        f"Test accuracy ({METRICS[grid.metric]}) on IID data minus that at each skew, in percentage points. "
+        "Both are means over the finished seeds of the same method and number of workers. A negative number is a gain."
+    )
+    if any(curve.cell.diverged for curve in lines):
+        caption += " A cross means that a seed diverged."
+    if len(lines) < len(names) * len(skews) * len(counts):
+        caption += " An empty cell lacks one of the two accuracies."
+    return Drawing(figure, "Accuracy lost against IID data", caption)
 
 
 def by_workers(grid: Grid) -> Drawing | None:
     """The last accuracy and the total time against the number of workers, with a column of panels for each skew."""
-    lines = _finished_curves(grid)
-    series = defaultdict(list)
-    for curve in lines:
-        series[curve.skew, curve.name].append(curve)
-    if all(len(members) < 2 for members in series.values()):
+    ended = _ended_curves(grid)
+    finished = [curve for curve in ended if curve.cell.finished]
+    skews = [skew for skew in grid.skews if any(curve.skew == skew for curve in finished)]
+    lines = [curve for curve in ended if curve.skew in skews]
+    counts = sorted({curve.workers for curve in lines})
+    accuracy, time = _accuracy(grid), _time(grid)
+    quantities = [quantity for quantity in (accuracy, time) if _is_known_at_each_skew(quantity, finished)]
+    if len(counts) < 2 or not quantities:
         return None
 
-    quantities = [_accuracy(grid), _time(grid)]
-    quantities = [quantity for quantity in quantities if _is_known_at_each_skew(quantity, lines)]
-    if not quantities:
-        return None
-
-    skews = [skew for skew in grid.skews if any(curve.skew == skew for curve in lines)]
     columns = len(skews)
-    figure, panels, _ = figure_style.panels(len(quantities) * columns, "workers", columns, height=1.9, sharey="row")
+    width = curves.PANEL_WIDTHS[1] if columns == 1 else 1.8
+    figure, panels, _ = figure_style.panels(len(quantities) * columns, "", columns, width, 2.1, sharey="row")
     for row, quantity in enumerate(quantities):
-        for (skew, _), members in series.items():
-            panel = panels[row * columns + skews.index(skew)]
-            seeds = [[quantity.values(run)[-1] for run in curve.cell.finished] for curve in members]
-            _draw_over_seeds(panel, [curve.workers for curve in members], seeds, members[0].style)
-            panel.set(title=skew, xscale="log")
-        panels[row * columns].set(ylabel=quantity.label, ylim=(0, None))
-    figure_style.fixed_ticks(panels[0].xaxis, sorted({curve.workers for curve in lines}))
-    curves.add_legend(figure, lines)
-    caption = f"Values at the last evaluation. {_whiskers_caption(lines)} "
+        for panel, skew in zip(panels[row * columns :], skews):
+            panel.set(title=skew, xscale="log", xlabel="workers")
+            panel.tick_params(labelbottom=True)
+            points = [(curve.workers, curve) for curve in lines if curve.skew == skew]
+            _draw_last_values(panel, quantity, points, counts)
+        panels[row * columns].set(ylabel=quantity.label, ylim=(0 if quantity is time else None, None))
+    panels[0].set_xlim(counts[0] / 1.2, counts[-1] * 1.2)
+    figure_style.fixed_ticks(panels[0].xaxis, counts)
+    _name_last_values(panels[columns - 1], lines, quantities[0])
+
+    caption = f"Values at the last evaluation. {_last_values_caption(grid, lines)} "
     if grid.has_accuracy:
         caption += f"The accuracy is that of the {METRICS[grid.metric]}. "
-    caption += f"Diverged and unfinished runs are not drawn. {_time_caption(grid)}"
-    return Drawing(figure, "Scaling with the number of workers", caption)
+    return Drawing(figure, "Scaling with the number of workers", caption + _time_caption(grid))
 
 
 def _is_known_at_each_skew(quantity: Quantity, lines: list[Curve]) -> bool:
-    known = [curve for curve in lines if all(np.isfinite(quantity.values(run)[-1]) for run in curve.cell.finished)]
+    known = [curve for curve in lines if np.isfinite(_last_mean(curve, quantity))]
     return {curve.skew for curve in known} == {curve.skew for curve in lines}
 
 
@@ -360,7 +467,7 @@ def by_ranks(grid: Grid) -> Drawing | None:
         styles = figure_style.algorithm_styles([series.points[0].options["algorithm"] for series in members])
         for series, style in zip(members, styles):
             _draw_scaling(left, right, series, style)
-            ends.append(figure_style.LineEnd(series.efficiency(series.points[-1]), series.name, style))
+            ends.append(LineEnd(series.efficiency(series.points[-1]), series.name, style))
         left.set(title=f"{kind} scaling", ylabel="speed-up", xscale="log", yscale="log")
         right.set(ylabel="efficiency (%)", ylim=(0, 1.05 * right.get_ylim()[1]))
         figure_style.fixed_ticks(left.xaxis, counts)
@@ -484,4 +591,4 @@ def _draw_by_number(panel: plt.Axes, values: np.ndarray, colour: str) -> None:
 
 
 # In the order of the report. A function's name is that of its files.
-FIGURES = (graphs, by_workers, by_epochs, by_skew, by_bytes, by_time, consensus, by_ranks, classes)
+FIGURES = (by_skew, graphs, points_lost, by_workers, by_epochs, by_bytes, by_time, consensus, by_ranks, classes)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Sequence
 
@@ -76,6 +77,7 @@ def topology_name(topology: str) -> str:
         return "tree of " + topology_name(topology.removeprefix("spanning_tree:"))
     if topology.startswith("file:"):
         return topology
+    topology = re.sub(r"^random_regular:(\d+)$", r"random \1-regular", topology)
     return topology.replace("stl_fw:", "STL-FW of degree ").replace("_", " ")
 
 

@@ -27,6 +27,8 @@ METRICS = {
 CLOCKS = {"measured": "training time", "virtual": "simulated time"}
 CLOCK_OPTIONS = ("sample-time", "network", "mean-route", "latency", "bandwidth", "stream")  # of the simulation
 MAIN_OPTIONS = ("algorithm", "norm", "topology")
+STRONGER_IF_SMALLER = ("dirichlet", "dirichlet-published", "classes", "quantity")  # skews, by their argument
+WITHOUT_LABEL_SKEW = ("noise", "rotation", "quantity")  # what label_skew() measures there is sampling noise
 
 
 @dataclass
@@ -284,9 +286,9 @@ class Grid:
         """Sorts iid first, then by measured skew if it is known, then by family and strength."""
         family, _, argument = skew.partition(":")
         strength = number(argument) or 0.0
-        if family.startswith("dirichlet"):
-            strength = -strength  # a smaller concentration is a stronger skew
-        measured = self.label_skew(skew)
+        if family in STRONGER_IF_SMALLER:
+            strength = -strength
+        measured = 0.0 if family in WITHOUT_LABEL_SKEW else self.label_skew(skew)
         return family != "iid", 1.0 if measured is None else measured, family, strength, argument
 
 

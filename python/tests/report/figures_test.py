@@ -11,7 +11,6 @@ from skewbench.papers import agreement
 from skewbench.report import curves, figure_style, figures
 from skewbench.report.figure_style import plt
 from skewbench.report.result_table import Grid
-from skewbench.results import stored
 from skewbench.sweep import sweep_file
 from tests.report.example_sweep import NAN, ExampleSweep
 
@@ -79,7 +78,7 @@ figures.draw_figures(figures.Grid(load_folder("s").cases), figures.Path())
 
 def test_a_name_that_is_not_utf8_is_drawn(runs, tmp_path):
     write_two_seeds(runs)
-    write_two_seeds(runs, "label:100")
+    runs.write([[0.1, 0.1]] * 3, {"skew": "label:100"})
     cases = runs.load().cases
     for case in cases:
         case.options["skew"] += "\udcfc"
@@ -103,20 +102,43 @@ def test_a_run_that_sends_nothing_is_a_level_against_bytes(runs):
     assert "horizontal line" in drawing.caption
 
 
-def test_seeds_and_workers_have_their_own_bars(runs):
+def write_last(runs, accuracy, skew, workers="2", algorithm="d_psgd", seed="1", **more):
+    options = {"skew": skew, "workers": workers, "algorithm": algorithm, "seed": seed}
+    runs.write([[0.1], [accuracy]], options, **more)
+
+
+def test_whiskers_span_the_seeds(runs):
     write_two_seeds(runs)
     write_two_seeds(runs, "label:100")
+    (panel,) = figures.by_skew(runs.grid()).figure.axes
+    np.testing.assert_allclose(panel.collections[0].get_segments(), [[[0, 50], [0, 60]], [[1, 50], [1, 60]]])
+
+
+def test_skew_has_a_panel_for_each_worker_count_and_gaps_for_cells_without_a_value(runs):
+    for skew, accuracy in (("label:100", 0.6), ("iid", 0.9), ("dirichlet:1", 0.8)):
+        write_last(runs, accuracy, skew)
+    write_last(runs, 0.85, "iid", "16")
+    write_last(runs, 0.5, "dirichlet:1", "16", state="interrupted")
+    write_last(runs, 0.4, "label:100", "16")
+    write_last(runs, 0.1, "label:100", "16", seed="2", verdict="DIVERGED")
     drawing = figures.by_skew(runs.grid())
-    (panel,) = drawing.figure.axes
-    whiskers = [line.get_ydata() for line in panel.lines if line.get_marker() == "_"]
-    np.testing.assert_allclose(whiskers, [[50, 60]] * 2)
-    np.testing.assert_allclose([bar.get_segments()[0][:, 1] for bar in panel.collections], [[30, 80]] * 2)
-    assert "Whiskers span the lowest to the highest seed. Pale bars" in drawing.caption
+    few, many = drawing.figure.axes
+    assert (few.get_title(), many.get_title()) == ("2 workers", "16 workers")
+    np.testing.assert_allclose([few.lines[0].get_ydata(), many.lines[0].get_ydata()], [[90, 80, 60], [85, NAN, NAN]])
+    assert [(line.get_marker(), *line.get_xdata()) for line in many.lines[1:]] == [("x", 2)]
+    assert "diverged. Unfinished runs" in drawing.caption
 
 
-def test_the_caption_omits_bars_if_only_the_mean_worker_is_stored(runs):
-    grid = Grid(stored.outcomes("personalization").values(), metric="own")
-    assert "bars" not in figures.by_skew(grid).caption
+def test_points_are_lost_against_the_same_method_and_workers_on_iid_data(runs):
+    for workers, algorithm, on_iid, skewed in (("2", "d2", 0.9, 0.8), ("4", "d2", 0.7, 0.4), ("4", "sgp", 0.5, 0.52)):
+        write_last(runs, skewed, "label:100", workers, algorithm)
+        assert workers == "4" or figures.points_lost(runs.grid()) is None
+        write_last(runs, on_iid, "iid", workers, algorithm)
+    write_last(runs, 0.3, "label:100", "2", "sgp")
+    panels = figures.points_lost(runs.grid()).figure.axes
+    names = [label.get_text() for label in panels[0].get_yticklabels()]
+    cells = [{names[text.get_position()[1]]: text.get_text() for text in panel.texts} for panel in panels]
+    assert cells == [{"D²": "10.0"}, {"D²": "30.0", "SGP": "-2.0"}]
 
 
 def test_participation_shows_shares_staleness_and_classes(runs):

@@ -92,7 +92,7 @@ def test_a_mixed_sweep_gives_every_case_and_figure_in_one_page(runs, report_of):
     links = {value for name, value in page.attributes if name in ("href", "src") and not value.startswith("data:")}
     assert links | set(re.findall(r"url\((#[^)]+)\)", text)) <= set(ids)
 
-    names = ("by_skew", "by_epochs", "by_bytes", "by_time", "consensus", "classes")
+    names = ("by_skew", "points_lost", "by_bytes", "by_time", "consensus", "classes")
     expected = {f"{name}.svg" for name in names}
     assert {path.name for path in (runs.folder / "figures").iterdir()} == expected | {".drawn"}
 
@@ -110,6 +110,15 @@ def test_the_page_opens_with_the_answer_and_the_graphs(runs, report_of, monkeypa
     body = report_of(runs.load())[1].partition("<body>")[2]
     places = [body.index(text) for text in ("an accuracy of 90.0", "The communication graphs", "<table", "lr 0.05")]
     assert places == sorted(places)
+
+
+@pytest.mark.parametrize("skew, title", [("iid", "Scaling with the number"), ("label:100", "Accuracy against skew")])
+def test_the_first_figure_shows_what_the_sweep_varies(runs, report_of, monkeypatch, skew, title):
+    monkeypatch.setattr(figures, "FIGURES", (figures.by_workers, figures.by_skew))
+    runs.write()
+    runs.write(options={"workers": "4", "skew": skew})
+    page = report_of(runs.load())[1]
+    assert page.index(title) < page.index("<table") and page.count(title) == 1
 
 
 def test_a_brief_report_is_one_table_the_answer_and_the_next_command(runs, report_of, no_figures):

@@ -258,6 +258,13 @@ def test_columns_go_from_even_to_uneven(runs):
     assert runs.grid().skews == ["iid", "dirichlet:10", "dirichlet:0.1", "label:20", "label:100"]
 
 
+def test_measured_skew_orders_mixed_kinds_but_sampling_noise_does_not(runs):
+    own_class = {"iid": 51, "noise:0.1": 53, "noise:0.5": 52, "label:20": 60, "dirichlet:0.1": 85, "label:100": 100}
+    for skew, samples in own_class.items():
+        runs.write(options={"skew": skew}, histogram=np.array([[samples, 100 - samples], [100 - samples, samples]]))
+    assert runs.grid().skews == list(own_class)
+
+
 def test_terminal_text_fits_80_columns(runs):
     for algorithm, norm, topology in (("all_reduce_sgd", "batch", "complete"), ("relaysgd", "group", "binary_tree")):
         for skew in ("iid", "dirichlet:0.1", "label:100", "dirichlet-published:0.01"):
