@@ -113,13 +113,9 @@ def draw(
         figure_style.log_ticks(shared.yaxis)
     elif all(panel.dataLim.y0 >= 0 for panel in panels):
         shared.set_ylim(bottom=0)
-    add_legend(figure, curves)
-    return figure, _caption(curves)
-
-
-def add_legend(figure: plt.Figure, curves: list[Curve]) -> None:
-    """Names the curves below the figure."""
+    shared.minorticks_off()  # they have no labels, and are slow to draw
     figure_style.legend_below(figure, {curve.name: curve.style for curve in curves})
+    return figure, _caption(curves)
 
 
 def _points(curve: Curve, x_axis: Quantity, y_axis: Quantity) -> tuple[np.ndarray, np.ndarray]:
