@@ -219,6 +219,13 @@ TEST(LearningRate, WarmsUpStepByStepFromZero) {
       EXPECT_EQ(LearningRate(4, ramp).at(step / 2.0, step, 0.5), std::min(step + 1, 4)) << ramp;
 }
 
+TEST(LearningRate, WarmsUpFromAStartButNeverDownToTheBaseRate) {
+  for (int epoch = 0; epoch < 6; ++epoch) {
+    EXPECT_EQ(LearningRate(5, "warmup:4:1").at(epoch), std::min(1 + epoch, 5));
+    EXPECT_EQ(LearningRate(0.5, "warmup:4:1").at(epoch), 0.5);
+  }
+}
+
 TEST(LearningRate, DecaysFromTheirEpochOn) {
   const LearningRate rate(1, "decay:2:0.5,decay:4:0.25");
   EXPECT_EQ(rate.at(1.999), 1);
@@ -259,7 +266,10 @@ TEST(LearningRate, RejectsMalformedSchedules) {
                                "warmup:",
                                "warmup:x",
                                "warmup:-1",
-                               "warmup:1:2",
+                               "warmup:1:",
+                               "warmup:1:-0.1",
+                               "warmup:1:0.1:2",
+                               "ramp:1:0.1",
                                "warmup:nan",
                                "warmup:1,",
                                ",warmup:1",

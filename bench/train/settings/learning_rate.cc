@@ -34,11 +34,13 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
   for (std::string part; std::getline(parts, part, ',');) {
     const auto [name, argument, has_argument] = split_argument(part);
     const auto [first, second, has_second] = split_argument(argument);
-    if ((name == "warmup" || name == "ramp") && has_argument && !has_second) {
+    if (has_argument && (name == "warmup" || (name == "ramp" && !has_second))) {
       REQUIRE(!std::exchange(has_warmup, true), "--lr-schedule '{}' warms up twice", schedule);
       is_ramp_ = name == "ramp";
       warmup_ = parse_duration(first, "the time in '" + part + "'");
       REQUIRE(warmup_.count >= 0, "'{}' in --lr-schedule has a negative length", part);
+      if (has_second) warmup_start_ = std::min(base, parse_number(second, "the start of '" + part + "'"));
+      REQUIRE(warmup_start_ >= 0, "'{}' in --lr-schedule starts at a negative learning rate", part);
     } else if (name == "inverse" && has_argument && !has_second) {
       REQUIRE(halving_.count == 0, "--lr-schedule '{}' has inverse twice", schedule);
       halving_ = parse_duration(first, "the time in '" + part + "'");
@@ -53,8 +55,8 @@ LearningRate::LearningRate(double base, const std::string& schedule) : base_(bas
               "'{}' in --lr-schedule needs an epoch of at least 0 and a positive factor", part);
     } else {
       fail(
-          "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS, decay:EPOCH:FACTOR, "
-          "inverse:EPOCHS and cosine, not '{}'",
+          "--lr-schedule must be constant or a comma-separated list of warmup:EPOCHS[:START], ramp:EPOCHS, "
+          "decay:EPOCH:FACTOR, inverse:EPOCHS and cosine, not '{}'",
           part);
     }
   }
@@ -80,7 +82,7 @@ double LearningRate::rate(double epoch, int64_t step, double epochs_in_step, dou
   const auto now = [&](const Duration& unit) { return unit.is_steps ? static_cast<double>(step) : epoch; };
   double warmed = now(warmup_);
   if (is_ramp_) warmed += warmup_.is_steps ? 1 : epochs_in_step;
-  double rate = warmed < warmup_.count ? base_ * warmed / warmup_.count : base_;
+  double rate = warmed < warmup_.count ? warmup_start_ + (base_ - warmup_start_) * warmed / warmup_.count : base_;
   rate *= cosine;
   for (const Decay& decay : decays_)
     if (now(decay.from) >= decay.from.count) rate *= decay.factor;

@@ -1,6 +1,8 @@
 // The learning rate schedule: `constant`, or a comma-separated list of these parts:
 //   warmup:EPOCHS        rises linearly from 0 to the base rate, step by step
-//   ramp:EPOCHS          the same, one step ahead, so that it starts above 0:
+//   warmup:EPOCHS:START  the same from the rate START. A base rate below START needs no warm-up, and gets none,
+//                        as in epfml/quasi-global-momentum (create_scheduler.py)
+//   ramp:EPOCHS          warmup:EPOCHS one step ahead, so that it starts above 0:
 //                        (k + 1) / K of the base rate in step k of K
 //   decay:EPOCH:FACTOR   multiplies by FACTOR from that epoch on
 //   inverse:EPOCHS       divides by 1 + epoch / EPOCHS; gives gamma / k in step k if EPOCHS is the length of one step
@@ -33,7 +35,7 @@ class LearningRate {
   LearningRate(double base, const std::string& schedule);
 
   /// Returns the learning rate of a step, where epoch = step / steps_per_epoch.
-  /// The first step of a warm-up has rate 0, as in epfml/relaysgd, which evaluates its schedule before the step.
+  /// The first step of warmup:EPOCHS has rate 0, as in epfml/relaysgd, which evaluates its schedule before the step.
   /// Only a ramp and a cosine need `epochs_per_step`, and only a cosine the run's `steps`.
   double at(double epoch, int64_t step = 0, double epochs_per_step = 0, int64_t steps = 0) const;
   /// The same for a run whose steps may draw unequal numbers of samples.
@@ -47,7 +49,7 @@ class LearningRate {
   };
   double rate(double epoch, int64_t step, double epochs_in_step, double cosine) const;
 
-  double base_;
+  double base_, warmup_start_ = 0;
   Duration warmup_, halving_;  // 0: none
   bool is_ramp_ = false, has_cosine_ = false;
   std::vector<Decay> decays_;

@@ -59,9 +59,10 @@ const std::vector<OptionGroup>& case_options() {
         {"batch", "32", "Samples per worker and step.", kCommon},
         {"lr", "0.05", "Learning rate.", kCommon},
         {"lr-schedule", "constant",
-         "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS, ramp:EPOCHS (a warm-up that "
-         "starts above 0), decay:EPOCH:FACTOR, inverse:EPOCHS (divides by 1 + epoch / EPOCHS) and cosine (falls to 0 "
-         "from the end of the warm-up to the end of the run). Times may be steps: decay:5900steps:0.1."},
+         "Learning rate schedule: constant, or a comma-separated list of warmup:EPOCHS[:START] (rises from START or 0; "
+         "no warm-up if --lr is below START), ramp:EPOCHS (a warm-up from 0 that is one step ahead), "
+         "decay:EPOCH:FACTOR, inverse:EPOCHS (divides by 1 + epoch / EPOCHS) and cosine (falls to 0 from the end of "
+         "the warm-up to the end of the run). Times may be steps: decay:5900steps:0.1."},
         {"optimizer", "sgd", "Local optimiser: sgd | adam | adamw (beta1 is --momentum, beta2 is 0.999)."},
         {"momentum", "0.9", "Momentum of the local optimiser, or 0 for none."},
         {"momentum-kind", "nesterov", "Momentum variant: nesterov | heavy_ball."},
