@@ -102,7 +102,7 @@ def split(arguments: tuple[str, ...]) -> None:
     "name",
     metavar="NAME",
     required=True,
-    help="dpa-ALPHA, relaysum-ALPHA, niid-dirichlet-ALPHA or niid-classes-K.",
+    help="dpa-ALPHA, relaysum-ALPHA, qgm-ALPHA, niid-dirichlet-ALPHA or niid-classes-K.",
 )
 @click.option("--out", type=PATH, required=True, help="The file to write. It must not exist.")
 @click.option("--dataset", default="fashion_mnist", help="fashion_mnist or cifar10.")

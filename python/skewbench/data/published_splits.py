@@ -52,10 +52,8 @@ def _dirichlet(
     raise Error(f"none of {MAX_DRAWS} draws with alpha {alpha:g} gives each of {workers} workers {smallest} samples")
 
 
-def dpa(random: RandomState, labels: np.ndarray, workers: int, alpha: float) -> Shards:
-    """The exact shards of DPA, Global Update Tracking and RelaySum: Dirichlet within groups, then equal cuts."""
-    if len(labels) % workers:
-        raise Error(f"this split needs a number of workers that divides {len(labels)} samples, not {workers}")
+def _grouped_dirichlet(random: RandomState, labels: np.ndarray, workers: int, alpha: float) -> np.ndarray:
+    """Divides a pool of samples within each group of workers. Returns all samples, ordered by their worker."""
     firsts = range(0, workers, GROUP)
     pool_size = int(GROUP / workers * len(labels))
     pools = np.split(random.permutation(len(labels)), pool_size * np.arange(1, len(firsts)))
@@ -63,7 +61,20 @@ def dpa(random: RandomState, labels: np.ndarray, workers: int, alpha: float) -> 
     for first, pool in zip(firsts, pools):
         members = min(GROUP, workers - first)
         shards += _dirichlet(random, labels, pool, members, alpha, smallest=max(1, len(pool) // (2 * members)))
-    return np.split(np.concatenate(shards), workers)
+    return np.concatenate(shards)
+
+
+def dpa(random: RandomState, labels: np.ndarray, workers: int, alpha: float) -> Shards:
+    """The exact shards of DPA, Global Update Tracking and RelaySum: Dirichlet within groups, then equal cuts."""
+    if len(labels) % workers:
+        raise Error(f"this split needs a number of workers that divides {len(labels)} samples, not {workers}")
+    return np.split(_grouped_dirichlet(random, labels, workers, alpha), workers)
+
+
+def qgm(random: RandomState, labels: np.ndarray, workers: int, alpha: float) -> Shards:
+    """The exact shards of Quasi-Global Momentum: as dpa(), but the samples that equal cuts leave over are dropped."""
+    shard_size = int(1 / workers * len(labels))  # rounded as by the authors
+    return np.split(_grouped_dirichlet(random, labels, workers, alpha)[: workers * shard_size], workers)
 
 
 def niid_dirichlet(random: RandomState, labels: np.ndarray, workers: int, alpha: float) -> Shards:
@@ -89,9 +100,9 @@ def niid_classes(random: RandomState, labels: np.ndarray, workers: int, count: f
     return [np.concatenate([parts[label].pop() for label in own]) for own in held]
 
 
-RULES = {"dpa": dpa, "relaysum": dpa, "niid-dirichlet": niid_dirichlet, "niid-classes": niid_classes}
+RULES = {"dpa": dpa, "relaysum": dpa, "qgm": qgm, "niid-dirichlet": niid_dirichlet, "niid-classes": niid_classes}
 SEED_OFFSETS = {"relaysum": 100}  # epfml/relaysgd, train.py, adds this to the seed of a run
-FORMS = "dpa-ALPHA, relaysum-ALPHA, niid-dirichlet-ALPHA, niid-classes-K"
+FORMS = "dpa-ALPHA, relaysum-ALPHA, qgm-ALPHA, niid-dirichlet-ALPHA, niid-classes-K"
 
 
 def is_known(name: str) -> bool:

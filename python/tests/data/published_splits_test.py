@@ -1,7 +1,8 @@
 """Published splits match the authors' code, and a sweep pairs each seed with its file.
 
 Expected counts and checksums come from partition_data.py of aparna-aketi/global_update_tracking (fc080ea), which DPA
-forks. Those of RelaySum come from tasks/utils/non_iid_dirichlet.py of epfml/relaysgd (e1e332b).
+forks. Those of RelaySum come from tasks/utils/non_iid_dirichlet.py of epfml/relaysgd (e1e332b), and those of
+Quasi-Global Momentum from pcode/datasets/partition_data.py of epfml/quasi-global-momentum (0683d7a).
 """
 
 import subprocess
@@ -57,6 +58,11 @@ def test_dpa_has_the_authors_class_counts():
     assert counts("dpa-0.1", 16)[0].tolist() == [88, 31, 0, 68, 0, 0, 0, 3, 3, 7]
     assert counts("dpa-0.1", 16)[15].tolist() == [0, 1, 1, 1, 1, 1, 10, 1, 103, 81]
     assert counts("dpa-0.01", 16)[[0, 15]].tolist() == [[0] * 9 + [200], [0, 0, 0, 37, 55, 0, 0, 1, 107, 0]]
+
+
+def test_qgm_has_the_authors_shards_and_drops_the_remainder():
+    shards = np.array(published_splits.split("qgm-0.1", np.arange(3210) % 10, 32, 6), "<i8")
+    assert (shards.shape, f"{zlib.crc32(shards.tobytes()):08x}") == ((32, 100), "8ec11bb8")
 
 
 def test_relaysum_adds_100_to_the_seed():
