@@ -43,7 +43,7 @@ def command() -> None:
 @click.argument("name")
 @click.option("--smoke", is_flag=True, help="Run a scaled-down smoke test of the table.")
 @click.option("--variant", default="", metavar="NAME", help="Run only this [variant.NAME] of the table's file.")
-@click.option("--tune", is_flag=True, help="Also search our own learning rates where the paper publishes one.")
+@click.option("--tune", is_flag=True, help="Also search our own learning rates where the table has one.")
 @shared.jobs
 @shared.ranks
 @shared.only
@@ -66,7 +66,8 @@ def run(
 ) -> None:
     """Run the cases of a published table.
 
-    Ctrl-C saves checkpoints, and the same command resumes. `skewbench paper list` estimates the cost.
+    Ctrl-C saves checkpoints, and the same command resumes. A dry run estimates the cost on CPUs,
+    and says if the table cannot get a verdict.
     """
     if smoke and variant:
         raise click.UsageError("--smoke has no variants; give only one of --smoke and --variant")
@@ -80,13 +81,17 @@ def run(
     if cluster and slurm.read_cluster(cluster).reserves_gpus:
         files = [file.on_gpus() for file in files]
     parts = training.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run), dry_run=dry_run)
+    if not (dry_run or smoke):
+        training.say_outlook(table, parts)
+    runner = Runner(Settings(jobs, ranks, store=store))
     if cluster:
         training.submit_table(parts, cluster, dry_run)
-        return
-    runner = Runner(Settings(jobs, ranks, store=store))
-    training.run_table(runner, parts, dry_run)
+    else:
+        training.run_table(runner, parts, dry_run)
+    if dry_run and not smoke:  # last, or the commands would scroll it away
+        training.say_outlook(table, parts)
     counts_differ = False
-    if not (dry_run or runner.is_stopped):
+    if not (cluster or dry_run or runner.is_stopped):
         if table.is_exact:
             counts_differ = report_step_counts(table)
         advise("For the comparison", ["paper", "show", name])
@@ -114,7 +119,7 @@ def report_step_counts(table: published.PublishedTable) -> bool:
 @command.command("list")
 @format_option
 def list_tables(format: str) -> None:
-    """List the published tables, and which of them we have run."""
+    """List the published tables, our runs, and their cost."""
     with Spinner(READING):
         block = tables.list_block()
     layout.show(block, format=format)
@@ -125,11 +130,11 @@ def list_tables(format: str) -> None:
 @command.command()
 @click.argument("name")
 @click.option("--cell", metavar="ROW/COLUMN", help="List the runs behind one cell.")
-@click.option("--details", is_flag=True, help="Add verdicts, caveats, and runs at other learning rates.")
+@click.option("--details", is_flag=True, help="List each cell with its spread, difference and verdict.")
 @shared.figure
 @format_option
 def show(name: str, cell: str | None, details: bool, figure: Path | None, format: str) -> None:
-    """Print a table's published numbers beside ours.
+    """Print a paper's table, with ours beside each number.
 
     Ours come from the stored runs and from your own runs of the table.
     """
@@ -146,7 +151,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
     blocks[-1].notes = found.problems + blocks[-1].notes
     layout.show(*blocks, format=format)
     if format == "text" and not (cell or details):
-        advise("For verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])
+        advise("For spreads, verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])
     if figure:
         with Spinner("Drawing the figure"):
             if table.is_exact:

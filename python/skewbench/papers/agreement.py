@@ -45,7 +45,7 @@ def accuracy_points(table: PublishedTable, results: list[CellResult]) -> list[Po
         cell, judgement = result.cell, result.judgement
         if judgement.verdict not in AT_FULL_SCALE or not cell.is_accuracy or table.against:
             continue
-        if cell.published["value"] == "diverged" or cell in points:
+        if not cell.published or cell.published["value"] == "diverged" or cell in points:
             continue
         values = list(judgement.values.values())
         mean = statistics.fmean(values)

@@ -20,8 +20,12 @@ from skewbench.report import metrics
 from skewbench.results import step_counts, stored
 from skewbench.results.outcome import Outcome
 
-SAME, TUNED = "paper", "ours"
-RATES = {SAME: "the paper's learning rates", TUNED: "our own learning rates"}
+SAME, TUNED, ASSUMED = "paper", "ours", "assumed"
+RATES = {  # in the order of precedence
+    SAME: "the paper's learning rates",
+    TUNED: "our own learning rates",
+    ASSUMED: "assumed learning rates",
+}
 SEED_IN_CASE = re.compile(r"/seed\d+|/file:[^/]+-seed\d+\.(?:h5|txt)@\w+")
 PER_SEED_OPTIONS = re.compile(r"/(?:lr|epochs)=[^/ ]+")  # in an exact table
 # A run may set these although its table does not. Any other option changes what is trained or measured.
@@ -46,7 +50,7 @@ class CellResult:
     """Our runs of one cell at one learning rate, and their verdict."""
 
     cell: PublishedCell
-    rate: str  # SAME or TUNED
+    rate: str  # a key of RATES
     runs: dict[int, Outcome]  # by seed
     departures: list[Departure]
     judgement: Judgement
@@ -79,9 +83,9 @@ def compare(table: PublishedTable, outcomes: list[Outcome]) -> list[CellResult]:
 
 
 def main_results(results: list[CellResult]) -> dict[PublishedCell, CellResult]:
-    """Returns one result for each cell that ran. It prefers the paper's set-up, and then the paper's learning rate."""
+    """Returns one result for each cell that ran. It prefers the paper's set-up, and then follows RATES."""
     chosen: dict[PublishedCell, CellResult] = {}
-    for result in sorted(results, key=lambda result: (bool(result.departures), result.rate != SAME)):
+    for result in sorted(results, key=lambda result: (bool(result.departures), list(RATES).index(result.rate))):
         chosen.setdefault(result.cell, result)
     return chosen
 
@@ -118,11 +122,13 @@ def _runs_by_setup(table: PublishedTable, cell: PublishedCell, outcomes: list[Ou
         if not _belongs_to(cell, outcome, replaced):
             continue
         seed = int(outcome.options["seed"])
-        is_published_rate = same_value(outcome.options["lr"], cell.learning_rate(seed)) and "lr" not in replaced
+        rate = TUNED
+        if same_value(outcome.options["lr"], cell.learning_rate(seed)) and "lr" not in replaced:
+            rate = ASSUMED if cell.is_rate_assumed else SAME
         setup = SEED_IN_CASE.sub("", outcome.name)
         if cell.exact:
             setup = PER_SEED_OPTIONS.sub("", setup)
-        setups[SAME if is_published_rate else TUNED][setup].setdefault(seed, outcome)
+        setups[rate][setup].setdefault(seed, outcome)
     return setups
 
 

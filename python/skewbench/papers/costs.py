@@ -32,7 +32,7 @@ class Estimate:
         return " and ".join(sorted(self.processors))
 
     def text(self) -> str:
-        return f"an estimated {self.hours} core-hours, from speeds measured on {self.measured_on}"
+        return f"an estimated {self.hours} core-hours on CPUs, from speeds measured on {self.measured_on}"
 
 
 class Costs:
@@ -84,7 +84,7 @@ class Costs:
             return math.nan
         trained = _samples_in(case, "epochs", train)
         evaluations = trained / _samples_in(case, "eval-every", train) + 1
-        whole = int(case["eval-full"])
+        whole = min(int(case["eval-full"]), math.ceil(evaluations))
         partial = max(0.0, evaluations - whole)
         models = min(int(case["workers"]), int(case.get("eval-workers", 64))) + 1  # with the averaged model
         evaluated = models * (whole * test + partial * int(case.get("eval-samples", 2000)))
@@ -92,10 +92,10 @@ class Costs:
 
 
 def _samples_in(case: dict, option: str, epoch: float) -> float:
-    """Returns the training samples in a span that an option gives in epochs, as 118steps or as 30s."""
+    """Returns the training samples in a span that an option gives in epochs, as 118steps, as 30s or as 10%."""
     span = str(case.get(option, 1))
     if span.endswith("steps"):
         return float(span.removesuffix("steps")) * int(case["workers"]) * int(case["batch"])
-    if span.endswith("s"):  # how often a run evaluates by simulated time is not known, so only its end counts
+    if span.endswith(("s", "%")):  # the number of such evaluations is not known, so only the last one counts
         return math.inf
     return float(span) * epoch

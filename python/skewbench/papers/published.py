@@ -23,6 +23,13 @@ CSV_HEADER = (
     "paper,table,dataset,model,norm,topology,workers,skew_kind,skew_value,algorithm,hyperparams,metric,value,std,"
     "std_kind,seeds,epochs,source"
 )
+NUMBER = r"-?\d*\.?\d+(e[+-]?\d+)?"
+FIELD_FORMS = {  # a pattern, and the same in words; each field may also be empty
+    "value": (f"{NUMBER}|diverged", "a number or 'diverged'"),
+    "std": (NUMBER, "a number"),
+    "std_kind": ("sample|population|interval", "sample, population or interval"),
+    "seeds": (r"\d+", "a whole number"),
+}
 NOT_INHERITED = ("notes", "no_verdict", "run", "variant")
 # In `hyperparams`: "lr=0.1;", or "lr 0.1 " within a sentence.
 PUBLISHED_RATE = re.compile(r"\blr(?:=([\d.e-]+)(?=;|$)| ([\d.]+)[ ;])")
@@ -34,7 +41,8 @@ class PublishedCell:
 
     row: str
     column: str
-    published: dict[str, str]  # its row in the CSV; empty for a cell that we added
+    is_in_paper: bool  # or else we added it
+    published: dict[str, str]  # its row in the CSV; empty if we added the cell, or lack its number
     metric: str  # as metrics.metric_value() takes it, like `last` and `epoch`
     last: int
     epoch: float | None
@@ -43,13 +51,18 @@ class PublishedCell:
     setup: dict[str, str]  # every option that the paper states
     own_options: dict[str, str]  # those that come from its row and column
     seeds: list[int]
-    rate: str | None  # the published learning rate, if all seeds share one
+    rate: str | None  # the published learning rate, if all seeds share one, or else the assumed one
+    is_rate_assumed: bool
     no_verdict: list[str]  # the reasons why no run can confirm or refute the number
     exact: PublishedSteps | None  # the paper's single runs, if ours must equal them seed by seed
 
     @property
     def name(self) -> str:
         return f"{self.row}/{self.column}"
+
+    @property
+    def can_get_verdict(self) -> bool:
+        return bool(self.published) and not self.no_verdict
 
     @property
     def is_accuracy(self) -> bool:
@@ -62,7 +75,7 @@ class PublishedCell:
         return "1 point" if self.margin == 1 else f"{self.margin:g} points"
 
     def learning_rate(self, seed: int) -> str | None:
-        """Returns the published learning rate for a seed, or None."""
+        """Returns the published or assumed learning rate for a seed, or None."""
         if self.exact and seed in self.exact.rates:
             return str(self.exact.rates[seed])
         return self.rate
@@ -76,6 +89,7 @@ class PublishedTable:
     paper: str
     title: str
     axis: str  # what varies across the columns
+    columns: list[str]
     cells: list[PublishedCell]
     setup: dict[str, str]  # the options that all cells share, with `assumed`
     assumed: dict[str, str]  # our choices where the paper is silent
@@ -84,6 +98,10 @@ class PublishedTable:
     run: dict  # this and the next two: sections in the format of a sweep file
     variants: dict[str, dict]
     smoke: dict
+
+    @property
+    def cells_in_paper(self) -> list[PublishedCell]:
+        return [cell for cell in self.cells if cell.is_in_paper]
 
     @property
     def is_exact(self) -> bool:
@@ -113,12 +131,27 @@ def _variants_to_run(variants: dict[str, dict]) -> dict[str, dict]:
 
 
 def read_csv(path: Path) -> list[dict[str, str]]:
-    """Returns the rows of a file of published numbers. Values remain text, because some are `diverged`."""
+    """Returns the rows of a file of published numbers. Values remain text, because some are `diverged`.
+
+    Raises Error for a malformed row.
+    """
     with open(path, newline="", encoding="utf-8-sig") as file:
         reader = csv.DictReader(file)
         if reader.fieldnames != CSV_HEADER.split(","):
             raise Error(f"{path} does not have the header of a published table")
-        return list(reader)
+        rows = []
+        for row in reader:
+            _check_row(row, f"{path}, line {reader.line_num}")
+            rows.append(row)
+        return rows
+
+
+def _check_row(row: dict, where: str) -> None:
+    if None in row or None in row.values():  # how DictReader marks surplus and missing fields
+        raise Error(f"{where} does not have the {CSV_HEADER.count(',') + 1} fields of the header")
+    for field, (pattern, words) in FIELD_FORMS.items():
+        if row[field] and not re.fullmatch(pattern, row[field]):
+            raise Error(f"{where}: {field} must be {words}, not '{row[field]}'")
 
 
 def load_table(name: str) -> PublishedTable:
@@ -130,6 +163,7 @@ def load_table(name: str) -> PublishedTable:
         return PublishedTable(
             name=name,
             cells=_read_cells(content, f"{name}.toml"),
+            columns=[column["label"] for column in content["column"]],
             paper=content["paper"],
             title=content["title"],
             axis=content.get("axis", "skew"),
@@ -192,7 +226,10 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
     keys = content | column | row
     own_ours = column.get("ours", {}) | row["ours"]
     own_setup = _as_text(column.get("setup", {}) | row.get("setup", {}))
-    stated_rate = own_setup.pop("lr", None)
+    rate = _published_rate(number, stated_rate=own_setup.pop("lr", None))
+    is_rate_assumed = rate is None and "assumed_lr" in keys
+    if is_rate_assumed:
+        rate = str(keys["assumed_lr"])
     ours = content.get("ours", {}) | own_ours
     allowed = {key: [str(item) for item in as_list(value)] for key, value in ours.items()}
     no_verdict = [part["no_verdict"] for part in (content, column, row) if "no_verdict" in part]
@@ -206,7 +243,8 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
     return PublishedCell(
         row=row["label"],
         column=column["label"],
-        published=number,
+        is_in_paper=bool(number),
+        published=number if number.get("value") else {},
         metric="steps" if exact else keys["metric"],
         last=keys.get("last", 1),
         epoch=keys.get("epoch"),
@@ -215,7 +253,8 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
         setup=_as_text(content.get("setup", {})) | own_setup | _as_text(ours),
         own_options=own_setup | _as_text(own_ours),
         seeds=seeds,
-        rate=None if exact else _published_rate(number, stated_rate),
+        rate=None if exact else rate,
+        is_rate_assumed=is_rate_assumed,
         no_verdict=no_verdict,
         exact=exact,
     )
@@ -272,7 +311,7 @@ def _sweep_content(table: PublishedTable, name: str, section: dict) -> dict:
 
 
 def _cell_grids(cell: PublishedCell, against: dict, overrides: dict, tunes: bool) -> list[dict]:
-    """A cell runs at its published learning rate, and at a tuned one if the sweep tunes."""
+    """A cell runs at its published or assumed learning rate, and at a tuned one if the sweep tunes."""
     if not cell.allowed:
         return []
     if cell.exact:

@@ -1,12 +1,12 @@
-"""What `skewbench paper show` prints by default: the published value, ours with its spread, and the difference."""
+"""What `skewbench paper show` prints by default: the paper's grid, with ours beside each published value."""
 
 from __future__ import annotations
 
 import math
 
-from skewbench.papers import comparison, costs, tables, verdict
+from skewbench.papers import comparison, costs, tables
 from skewbench.papers.comparison import CellResult
-from skewbench.papers.published import PublishedTable
+from skewbench.papers.published import PublishedCell, PublishedTable
 from skewbench.report.layout import Block, unique
 
 MARKS = {
@@ -17,26 +17,34 @@ MARKS = {
 
 
 def block(table: PublishedTable, results: list[CellResult]) -> Block:
-    """Returns a row for each published number, with notes on how to read them."""
-    shown = comparison.main_results([result for result in results if result.cell.published])
-    compared = "equal" if table.is_exact else "difference"
-    header = ["", table.axis, "published"]
-    if shown:
-        header += ["ours", compared]
-    rows = []
-    for cell in table.cells:
-        if not cell.published:
-            continue
-        row = [cell.row, cell.column, cell.published["value"]]
-        if cell in shown:
-            texts = tables.judgement_texts(shown[cell].judgement, decimals=1)
-            ours = texts["ours"].replace(" ± ", "±")  # leaves room for the marks in 80 columns
-            row += [(ours or "-") + marks(shown[cell]), texts[compared] or "-"]
-        elif shown:
-            row += ["-", "-"]
-        rows.append(row)
-    notes = [*_legend(table, list(shown.values())), *_notes_on_runs(table, results)]
-    return Block(table.title, header, rows, 2, notes, name=table.name)
+    """Returns the paper's grid, with notes on how to read it. Without runs, it has only the published numbers."""
+    shown = comparison.main_results([result for result in results if result.cell.is_in_paper])
+    labels = dict.fromkeys(cell.row for cell in table.cells_in_paper)
+    columns = {}
+    for column in table.columns:
+        cells = [cell for cell in table.cells_in_paper if cell.column == column]
+        if cells:
+            columns[column] = _column_texts(cells, shown)
+    rows = [[label, *(texts.get(label, "") for texts in columns.values())] for label in labels]
+    corner = f"{table.axis} →" if table.axis else ""
+    notes = [*_legend(table, list(shown.values())), *tables.lacking_notes(table), *_notes_on_runs(table, results)]
+    return Block(table.title, [corner, *columns], rows, 1, notes, name=table.name)
+
+
+def _column_texts(cells: list[PublishedCell], shown: dict[PublishedCell, CellResult]) -> dict[str, str]:
+    """Returns "published / ours" for each row of a column, with the slashes below each other."""
+    theirs = {cell.row: cell.published.get("value", tables.LACKING) for cell in cells}
+    if not shown:
+        return theirs
+    ours = {cell.row: _ours(shown.get(cell)) for cell in cells}
+    width = max(map(len, ours.values()))
+    return {row: f"{theirs[row]} / {ours[row]:>{width}}" for row in theirs}
+
+
+def _ours(result: CellResult | None) -> str:
+    if not result:
+        return "-"
+    return (tables.mean_text(result.judgement) or "-") + marks(result)
 
 
 def equal_counts(results: list[CellResult]) -> str:
@@ -52,7 +60,7 @@ def equal_counts(results: list[CellResult]) -> str:
 def marks(result: CellResult) -> str:
     """Returns the keys of MARKS that apply to a result."""
     text = ""
-    if result.departures or result.cell.no_verdict:
+    if result.departures or result.cell.no_verdict or result.rate == comparison.ASSUMED:
         text += "*"
     if result.rate == comparison.TUNED:
         text += "†"
@@ -69,25 +77,20 @@ def explain_marks(results: list[CellResult]) -> list[str]:
 
 def _legend(table: PublishedTable, results: list[CellResult]) -> list[str]:
     if not results:
-        return []
-    notes = ["ours: mean ± standard deviation of n seeds"]
+        return ["these are the published numbers; we have no runs"]
+    counts = [len(result.judgement.values) for result in results]
+    seeds = unique(map(str, (min(counts), max(counts))), " to ")
+    notes = ["published / ours, from one seed" if seeds == "1" else f"published / ours, the mean of {seeds} seeds"]
     if any(result.judgement.is_ratio for result in results):
         notes[0] += "; of ratios, the geometric mean"
     if table.is_exact:
         notes.append(equal_counts(results))
-    compared = [result.cell for result in results if result.judgement.difference]
-    if compared:
-        units = unique(("points" if cell.is_accuracy else "%" for cell in compared), " or ")
-        notes.append(f"difference: ours minus published, in {units}, with its 95 % interval")
-    if any(verdict.published_sample(cell).count == math.inf for cell in compared):
-        notes.append("a published value without a known spread counts as exact")
     return notes + explain_marks(results)
 
 
 def _notes_on_runs(table: PublishedTable, results: list[CellResult]) -> list[str]:
-    notes = tables.outdated_notes(results)
-    cells = [cell for cell in table.cells if cell.published]
-    missing = comparison.missing_runs(table, cells, results)
+    notes = tables.verdict_warnings(table) + tables.outdated_notes(results)
+    missing = comparison.missing_runs(table, table.cells_in_paper, results)
     if missing:
         count = "1 run is" if len(missing) == 1 else f"{len(missing)} runs are"
         notes.append(f"{count} missing{_cost_text(missing)}")
@@ -98,4 +101,4 @@ def _cost_text(runs: list[dict]) -> str:
     estimate = costs.Costs().estimate(runs)
     if math.isnan(estimate.seconds):
         return ""
-    return f", which would take an estimated {estimate.hours} core-hours"
+    return f", which would take an estimated {estimate.hours} core-hours on CPUs"

@@ -39,7 +39,8 @@ def draw(table: PublishedTable, results: list[CellResult], path: Path) -> None:
             _bar(axis, place - BAR / 2, 0 if text == "diverged" else float(text), text, PUBLISHED)
             _bar(axis, place + BAR / 2, *_ours(shown.get(cell)), OURS)
         for axis, column in zip(axes, columns):
-            axis.set(title=f"{table.axis}: {column}", xlim=(0, 100), ylim=(len(rows) - 0.5, -0.5))
+            title = column if ": " in column else f"{table.axis}: {column}"
+            axis.set(title=title, xlim=(0, 100), ylim=(len(rows) - 0.5, -0.5))
             axis.set_yticks(range(len(rows)), rows)
             axis.grid(False)
         legend: dict = {

@@ -1,4 +1,4 @@
-"""What `skewbench paper list` prints, and `skewbench paper show --details`. summary.py has its short form."""
+"""What `skewbench paper list` prints, and `skewbench paper show --details`. summary.py has the paper's grid."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from skewbench.report.layout import Block, unique
 from skewbench.report.result_table import sampling_notes
 from skewbench.results import stored
 
+LACKING = "?"  # in place of a published number that we do not have
 DATA = {
     "cifar10": "skewbench data fetch cifar10",
     "cifar100": "skewbench data fetch cifar100",
@@ -28,7 +29,7 @@ DATA = {
 
 
 def list_block() -> Block:
-    """Returns a row for each published table, with its stored runs and its cost. Tables with results come first."""
+    """Returns a row for each published table, with its stored runs and its cost. Those that ran come first."""
     known = costs.Costs()
     outcomes = comparison.stored_runs()
     with_results: list[list[str]] = []
@@ -40,19 +41,52 @@ def list_block() -> Block:
         done = len(runs) - len(comparison.missing_runs(table, table.cells, results))
         cost = known.estimate(runs)
         processors |= cost.processors
-        row = [table.name, dataset_name(table.cells[0]), f"{done or 'none'} of {len(runs)}", cost.hours]
+        data = next(dataset_name(cell) for cell in table.cells if cell.published)
+        row = [table.name, data, f"{done} of {len(runs)}", cost.hours, _verdict_outlook(table)]
         if done:
             with_results.append(row)
         else:
             without.append(row)
     measured_on = ", ".join(sorted(processors))
-    note = f"core-hours: an estimate for all runs, from speeds measured on {measured_on}. Quadratics take seconds a run"
-    return Block("", ["table", "data", "runs we have", "core-hours"], with_results + without, 2, [note])
+    notes = [
+        f"CPU hours: the core-hours of all runs on CPUs, estimated from speeds measured on {measured_on}. "
+        "Quadratics take seconds a run. There is no estimate for GPUs",
+        "verdict: whether runs can confirm or refute the published numbers. They cannot where the paper's set-up or "
+        "number is not known, or the suite lacks its method or model",
+    ]
+    return Block("", ["table", "data", "our runs", "CPU hours", "verdict"], with_results + without, 2, notes)
+
+
+def _verdict_outlook(table: PublishedTable) -> str:
+    possible = [cell.can_get_verdict for cell in table.cells_in_paper]
+    if all(possible):
+        return "possible"
+    return "in part" if any(possible) else "no"
+
+
+def verdict_warnings(table: PublishedTable) -> list[str]:
+    """Returns a note if some or all of the paper's cells cannot get a verdict, however many runs there are."""
+    cells = table.cells_in_paper
+    without = sum(not cell.can_get_verdict for cell in cells)
+    if not without:
+        return []
+    if without < len(cells):
+        return [f"{without} of the {len(cells)} cells of {table.name} cannot get a verdict"]
+    reasons = [reason for reason in cells[0].no_verdict if all(reason in cell.no_verdict for cell in cells)]
+    return [": ".join([f"{table.name} cannot get a verdict", *reasons])]
+
+
+def lacking_notes(table: PublishedTable) -> list[str]:
+    """Returns a note if we lack some of the paper's numbers."""
+    lacking = sum(not cell.published for cell in table.cells_in_paper)
+    if not lacking:
+        return []
+    return [f"({LACKING}) we lack {lacking} of the paper's numbers; to fill them in, see docs/papers.md"]
 
 
 def dataset_name(cell: PublishedCell) -> str:
-    """Returns the dataset as the paper names it."""
-    return cell.published["dataset"].partition(" d=")[0]
+    """Returns the dataset as the paper names it, without its size."""
+    return re.split(r" d=| \(", cell.published["dataset"])[0]
 
 
 def table_blocks(table: PublishedTable, results: list[CellResult]) -> list[Block]:
@@ -61,6 +95,7 @@ def table_blocks(table: PublishedTable, results: list[CellResult]) -> list[Block
     blocks = [_block_at_rate(table, results, rate) for rate in rates or [SAME]]
     blocks[-1].notes = [
         *_notes_on_runs(table, table.cells, results),
+        *lacking_notes(table),
         *_notes_on_numbers(table),
         *_notes_on_verdicts(table, results),
         *table.notes,
@@ -109,7 +144,7 @@ def judgement_texts(judgement: Judgement, decimals: int = 2) -> dict[str, str]:
         if len(judgement.values) > 1:
             difference += f" [{low:+.{decimals}f}, {high:+.{decimals}f}]"
     return {
-        "ours": _summary(list(judgement.values.values()), judgement.is_ratio),
+        "ours": _summary(judgement),
         "difference": difference,
         "equal": "" if judgement.equal is None else f"{judgement.equal} of {len(judgement.values)}",
         "verdict": word,
@@ -118,25 +153,31 @@ def judgement_texts(judgement: Judgement, decimals: int = 2) -> dict[str, str]:
     }
 
 
-def _summary(values: list[float], is_ratio: bool) -> str:
-    """Formats our numbers as mean ± standard deviation, or ratios as their geometric mean."""
+def mean_text(judgement: Judgement) -> str:
+    """Formats the mean of our numbers, or the geometric mean of ratios. It is empty if there are none."""
+    values = list(judgement.values.values())
     if not values:
         return ""
     if np.isinf(values).any():
         return f"missed {np.isinf(values).sum()}/{len(values)}"
-    if np.isnan(values).any():
-        return "nan"
-    sample = Sample.from_values(values)
-    mean = math.exp(np.log(values).mean()) if is_ratio else sample.mean
-    text = f"{mean:.1f}"
-    if not is_ratio and len(values) > 1:
-        text += f" ± {sample.deviation:.2f}"
+    mean = math.exp(np.log(values).mean()) if judgement.is_ratio else np.mean(values)
+    return f"{mean:.1f}"
+
+
+def _summary(judgement: Judgement) -> str:
+    """Formats our mean with its standard deviation and the number of seeds."""
+    values = list(judgement.values.values())
+    text = mean_text(judgement)
+    if not values or not np.isfinite(values).all():
+        return text
+    if not judgement.is_ratio and len(values) > 1:
+        text += f" ± {Sample.from_values(values).deviation:.2f}"
     return f"{text} n={len(values)}"
 
 
 def _published_text(cell: PublishedCell) -> str:
     if not cell.published:
-        return "-"
+        return LACKING if cell.is_in_paper else "-"
     return " ± ".join(filter(None, [cell.published["value"], cell.published["std"]]))
 
 

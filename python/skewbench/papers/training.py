@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import math
+
 from skewbench import Error
 from skewbench.launch import launch
 from skewbench.launch.progress import say
+from skewbench.papers import costs, tables
+from skewbench.papers.published import PublishedTable
 from skewbench.sweep import slurm, sweeps
 from skewbench.sweep.expansion import check_tasks
 from skewbench.sweep.runner import Runner
@@ -18,7 +22,7 @@ def table_parts(
 ) -> list[Part]:
     """Returns those sweeps of a table that have a case matching `only`. Raises Error.
 
-    A sweep with published learning rates leaves out its untuned cases, unless `tune` is set.
+    A sweep with published or assumed learning rates leaves out its untuned cases, unless `tune` is set.
     """
     # The driver is not asked, since naming a case may need a dataset that is of no use without the GPU.
     devices = {str(options.get("device")).lower() for file in files for options in file.stated_cases()}
@@ -35,7 +39,7 @@ def table_parts(
         check_tasks(file, build=not dry_run)
         untuned = file.untuned()
         if untuned and not tune and any("lr" in choice for choice in file.choices):
-            say(f"{file.name}: published learning rates only; --tune also searches {len(untuned)} of our own")
+            say(f"{file.name}: fixed learning rates only; --tune also searches {len(untuned)} of our own")
             file.choices = [choice for choice in file.choices if file.rate_key(choice) not in untuned]
         part = Part(file, only)
         if part.sweep().cases or part.searches():
@@ -43,6 +47,21 @@ def table_parts(
     if not parts:
         raise Error(f"no case of {name} matches '{only}'")
     return parts
+
+
+def say_outlook(table: PublishedTable, parts: list[Part]) -> None:
+    """Says what the cases cost, and whether they can lead to a verdict."""
+    cases = []
+    for part in parts:
+        for case in part.sweep(untuned="guess").cases:
+            files = {name: case.stated[name] for name in ("dataset", "task") if name in case.stated}  # no checksums
+            cases.append(case.config | files)
+    estimate = costs.Costs().estimate(cases)
+    if not math.isnan(estimate.seconds):
+        searches = " The searches for learning rates cost extra." if any(part.searches() for part in parts) else ""
+        say(f"In all, these cases take {estimate.text()}.{searches}")
+    for warning in tables.verdict_warnings(table):
+        say(f"{warning}.")
 
 
 def run_table(runner: Runner, parts: list[Part], dry_run: bool) -> None:

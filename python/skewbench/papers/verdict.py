@@ -66,7 +66,7 @@ class Judgement:
 
 def without_runs(cell: PublishedCell) -> Judgement:
     """Returns the Judgement of a cell that has no run."""
-    return Judgement(NO_VERDICT if cell.no_verdict else NOT_RUN)
+    return Judgement(NO_VERDICT if cell.is_in_paper and not cell.can_get_verdict else NOT_RUN)
 
 
 def published_sample(cell: PublishedCell) -> Sample:
@@ -96,7 +96,7 @@ def judge(cell: PublishedCell, values: dict[int, float], failed: int = 0, is_rat
         judgement.reason = MISSED
     elif not np.isnan(numbers).any():
         _compare(cell, numbers, judgement)
-    if cell.published and cell.no_verdict:
+    if cell.is_in_paper and not cell.can_get_verdict:
         return replace(judgement, verdict=NO_VERDICT, reason="", seeds_needed=None)
     return judgement
 

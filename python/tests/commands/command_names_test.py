@@ -15,7 +15,7 @@ def skewbench(line):
 
 
 def test_commands_options_and_choices_work_in_any_letter_case():
-    assert skewbench("Paper SHOW QGM-Introduction --Format CSV").startswith(",skew,published")
+    assert skewbench("Paper SHOW QGM-CIFAR10 --Details --Format CSV").startswith(",skew,published")
 
 
 @pytest.mark.parametrize(

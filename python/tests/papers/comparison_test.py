@@ -7,7 +7,7 @@ import types
 import pytest
 
 from skewbench import Error
-from skewbench.papers import comparison, paper_runs, published, summary, tables
+from skewbench.papers import agreement, comparison, paper_runs, published, summary, tables
 from skewbench.report import layout
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
@@ -54,6 +54,12 @@ def row(cell, name=NORMS, block=0):
     return [columns["published"], columns.get("ours") or "-", columns["verdict"]]
 
 
+def grid(name):
+    """Returns the cells of the paper's grid by their row."""
+    rows = summary.block(*compared(name)).rows
+    return {label: [" ".join(cell.split()) for cell in cells] for label, *cells in rows}
+
+
 def text(name=NORMS):
     """Returns the whole table in one line, and checks that it fits a terminal."""
     shown = "\n".join(map(layout.as_text, tables.table_blocks(*compared(name))))
@@ -82,7 +88,7 @@ def test_the_same_set_up_gets_a_verdict_by_the_interval_of_its_seeds(write):
 def test_only_runs_in_the_published_set_up_reduce_what_is_missing(write):
     write_as_published(write, [0.788, 0.790])
     write(SETUP | {"norm": "batch", "epochs": "1"}, 0.5)
-    cost = r"missing runs: 46, an estimated \d+ core-hours, from speeds measured on AMD EPYC"
+    cost = r"missing runs: 46, an estimated \d+ core-hours on CPUs, from speeds measured on AMD EPYC"
     assert re.search(cost + ".*skewbench data fetch cifar10. Command: skewbench paper run quagmire-norms", text())
     assert "missing runs: 20," in text("fedavg-fashion-mnist")  # its 18 cells share 4 cases
 
@@ -121,10 +127,10 @@ def test_a_cell_without_a_verdict_shows_our_number_and_the_reason(write):
     assert "no verdict for 'DGC, BatchNorm': another algorithm" in text()
 
 
-def test_a_cell_with_two_marks_fits_beside_its_difference(write):
+def test_a_cell_of_the_grid_can_have_two_marks(write):
     options = {"algorithm": "dgc:stage=8", "norm": "batch", "lr": "0.002", "running-stats": "sparse"}
     write_as_published(write, [0.1, 0.1, 0.1], **options)
-    assert "n=3*‡  -53.1 [-53.1, -53.1]" in layout.as_text(summary.block(*compared(NORMS)))
+    assert grid(NORMS)["DGC, BatchNorm"] == ["63.1 / 10.0*‡", "10.0 / -"]
 
 
 def test_one_seed_is_undecided(write):
@@ -166,8 +172,19 @@ def test_published_and_other_learning_rates_are_two_tables(write):
     write(options | {"momentum": "0", "lr": "0.3"}, 0.85, name)
     assert [row("RelaySGD/alpha 1", name, block)[1] for block in (0, 1)] == ["80.0 n=1", "85.0 n=1"]
     assert re.search("at the paper's learning rates.*at our own learning rates", text(name))
-    brief = {f"{row[0]}/{row[1]}": row[3:] for row in summary.block(*compared(name)).rows}
-    assert brief["RelaySGD/alpha 1"] == ["80.0 n=1*", "-"], "the paper's learning rate, in another set-up"
+    assert grid(name)["RelaySGD"][:2] == ["", "87.4 / 80.0*"], "the paper's learning rate, in another set-up"
+
+
+def test_a_cell_without_its_number_shows_ours_and_prefers_a_tuned_learning_rate(write):
+    name, cell = "qgm-cifar10", "GroupNorm, DSGDm-N/ring of 16: alpha 1"
+    options = next(one.setup for one in published.load_table(name).cells if one.name == cell)
+    write(options | {"lr": "0.8"}, 0.80, name)
+    assert grid(name)["GroupNorm, DSGDm-N"][:2] == ["? / -", "? / 80.0*"]
+    assert row(cell, name) == ["?", "80.0 n=1", "no verdict"]
+    assert "at assumed learning rates" in text(name) and "the paper's learning rates" not in text(name)
+    assert agreement.accuracy_points(*compared(name)) == []
+    write(options | {"lr": "0.2"}, 0.85, name)
+    assert grid(name)["GroupNorm, DSGDm-N"][1] == "? / 85.0*†"
 
 
 def test_evaluations_on_a_part_of_the_test_set_are_not_compared(write):

@@ -26,7 +26,7 @@ def test_work_by_hand():
 
 def test_a_sum_names_all_its_processors():
     estimate = KNOWN.estimate([case("small"), case("large")])
-    assert estimate.text() == "an estimated 0.13 core-hours, from speeds measured on A and B"
+    assert estimate.text() == "an estimated 0.13 core-hours on CPUs, from speeds measured on A and B"
 
 
 def test_an_unmeasured_network_is_scaled_from_the_closest_and_names_its_processor():
@@ -40,9 +40,11 @@ def test_an_unknown_network_or_dataset_has_no_estimate(unknown):
 
 def test_the_list_of_tables_begins_with_those_that_ran_and_fits_a_terminal():
     block = tables.list_block()
-    assert ["dpa-fashion-mnist", "Fashion-MNIST", "145 of 145", "10"] in block.rows
-    assert ["relaysum-table3", "ImageNet-1k (224px)", "none of 21", "38,000"] in block.rows
-    has_no_run = [row[2].startswith("none") for row in block.rows]
+    assert ["dpa-fashion-mnist", "Fashion-MNIST", "145 of 145", "10", "in part"] in block.rows
+    assert ["relaysum-table3", "ImageNet-1k", "0 of 21", "38,000", "no"] in block.rows
+    assert ["relaysum-figure2", "random quadratics", "300 of 300", "-", "possible"] in block.rows
+    has_no_run = [row[2].startswith("0 ") for row in block.rows]
     assert has_no_run == sorted(has_no_run)
-    assert "2.6 GHz Xeon" in block.notes[0]
+    assert "2.6 GHz Xeon" in block.notes[0] and "on CPUs" in block.notes[0]
+    assert layout.as_text(block).splitlines()[0].endswith("verdict"), "the table is not cut into parts"
     assert max(map(len, layout.as_text(block).splitlines())) <= 80

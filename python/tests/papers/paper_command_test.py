@@ -10,6 +10,7 @@ from skewbench import Error, spinner
 from skewbench.commands.paper import command
 from skewbench.papers import comparison, published, summary
 from skewbench.papers.status import ReproductionStatus
+from skewbench.report import layout
 from skewbench.sweep import sweep_cases
 from tests.fixture import write_file
 
@@ -30,15 +31,16 @@ def test_list_as_csv_names_the_tables():
 
 
 def test_show_prints_the_published_number_beside_ours():
-    assert "| DSGD | 0.1 | 85.974 | 86.4±1.53 n=5 |" in paper("show", "dpa-fashion-mnist", "--format=markdown")
+    shown = paper("show", "dpa-fashion-mnist", "--format=markdown")
+    assert "| alpha → | 0.1 | 0.01 |" in shown and "| DSGD | 85.974 / 86.4 | 74.310 /  73.0 |" in shown
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "dsgd/0.1")
 
 
-def test_show_prints_the_difference_and_gives_verdicts_on_request():
+def test_show_gives_differences_and_verdicts_on_request():
     shown = paper("show", "DPA-Fashion-MNIST")
-    assert re.search(r"DSGD +0.1 +85.974 +86.4±1.53 n=5 +\+0.4 \[-5.8, \+6.6\]", shown)
-    assert "n=40‡" in shown and "undecided" not in shown
-    assert "undecided" in paper(*shown.splitlines()[-1].split()[2:])
+    assert "76.977 / 64.6‡" in shown and "the mean of 5 to 40 seeds" in shown and "undecided" not in shown
+    details = paper(*shown.splitlines()[-1].split()[2:])
+    assert "86.4 ± 1.53 n=5" in details and "undecided" in details
 
 
 @pytest.mark.parametrize("name, runs", [("relaysum-figure2", 300), ("relaysum-appendix-quadratics", 26)])
@@ -50,8 +52,11 @@ def test_the_stored_step_counts_equal_the_published_ones(tmp_path, monkeypatch, 
 
 @pytest.mark.parametrize("name", published.table_names())
 def test_a_table_without_runs_shows_its_published_numbers(name):
-    block = summary.block(published.load_table(name), results=[])
-    assert block.header[2:] == ["published"] and all(len(row) == 3 for row in block.rows)
+    table = published.load_table(name)
+    block = summary.block(table, results=[])
+    shown = {(row[0], column): text for row in block.rows for column, text in zip(block.header[1:], row[1:]) if text}
+    assert shown == {(cell.row, cell.column): cell.published.get("value", "?") for cell in table.cells_in_paper}
+    assert max(map(len, layout.as_text(block).splitlines())) <= 80
     assert "runs are missing" in block.notes[-1]
 
 
@@ -59,10 +64,6 @@ def test_one_missing_run_is_singular(monkeypatch):
     missing_runs = comparison.missing_runs
     monkeypatch.setattr(comparison, "missing_runs", lambda *arguments: missing_runs(*arguments)[:1])
     assert summary.block(published.load_table("quagmire-norms"), results=[]).notes[-1].startswith("1 run is missing")
-
-
-def test_the_difference_fits_beside_the_numbers_in_80_columns():
-    assert re.search(r"published +ours +difference\n", paper("show", "fedavg-fashion-mnist"))
 
 
 def test_a_run_that_starts_at_chance_level_and_then_learns_has_not_failed():
@@ -76,14 +77,14 @@ def test_a_run_that_starts_at_chance_level_and_then_learns_has_not_failed():
 
 def test_show_tells_of_own_runs_that_failed_or_cannot_be_read(tmp_path, monkeypatch):
     monkeypatch.setattr(sweep_cases, "RUNS", tmp_path)
-    folder = tmp_path / "qgm-introduction"
+    folder = tmp_path / "qgm-cifar10"
     for stem in ("a-00000001", "b-00000002", "c-00000003"):
         write_file(folder / f"{stem}.log", "# 2001-01-01T00:00:00Z failed: out of memory")
     write_file(folder / "c-00000003.h5", "")
-    shown = paper("show", "qgm-introduction", "--format=markdown")
+    shown = paper("show", "qgm-cifar10", "--format=markdown")
     assert f"FAILED without a result: 2 of your runs in {folder}, first out of memory; log: {folder}/a-" in shown
     assert "not read: c-00000003.h5" in shown
-    assert "FAILED without a result" in paper("show", "qgm-introduction")
+    assert "FAILED without a result" in paper("show", "qgm-cifar10")
 
 
 def test_a_number_that_differs_is_shown_with_its_interval():

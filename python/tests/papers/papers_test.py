@@ -40,6 +40,11 @@ def test_published_learning_rates_need_no_tuning(cli, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
+def test_a_dry_run_ends_with_the_cost_and_says_that_no_verdict_is_possible(cli):
+    output = " ".join(cli("paper", "run", "fedavg-fashion-mnist", "--dry-run", "--only", "/iid/").stdout.split())
+    assert re.search(r"--out .* core-hours on CPUs.* cannot get a verdict: the scale of the pixels", output)
+
+
 def test_a_variant_runs_alone_by_its_name(cli):
     variant = "quagmire-two-workers"
     command = ["paper", "run", "quagmire-norms", "--variant", variant, "--dry-run"]

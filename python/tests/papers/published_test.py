@@ -47,15 +47,34 @@ def test_the_readme_states_the_trust_of_every_file():
     assert stated == {path.name for path in published.PUBLISHED.glob("*.csv")}
 
 
-def test_the_only_value_that_is_no_number_is_diverged():
-    words = {row["value"] for row in all_numbers() if not re.fullmatch(r"-?[\d.]+(e[+-]?\d+)?", row["value"])}
-    assert words == {"diverged"}
+def test_only_a_spread_has_a_kind():
+    assert not [row for row in all_numbers() if row["std_kind"] and not row["std"]]
 
 
-def test_seeds_and_kinds_of_spread_are_well_formed():
-    for row in all_numbers():
-        assert row["std_kind"] in (("", "sample", "population", "interval") if row["std"] else ("",)), row
-        assert re.fullmatch(r"\d*", row["seeds"]), row
+@pytest.fixture
+def fill_in(tmp_path, monkeypatch):
+    """Completes the first row of a copy of qgm_cifar10.csv from `hyperparams` on. Returns the cell."""
+    header, first, *others = (published.PUBLISHED / "qgm_cifar10.csv").read_text().splitlines()
+    monkeypatch.setattr(published, "PUBLISHED", tmp_path)
+
+    def fill(fields):
+        (tmp_path / "qgm_cifar10.csv").write_text("\n".join([header, f"{first.rsplit(',', 8)[0]},{fields}", *others]))
+        return published.load_table("qgm-cifar10").cells[0]
+
+    return fill
+
+
+def test_a_user_fills_in_a_number_and_its_learning_rate(fill_in):
+    empty = fill_in(",accuracy,,,,,,")
+    assert (empty.is_in_paper, empty.published, empty.rate, empty.is_rate_assumed) == (True, {}, "0.8", True)
+    filled = fill_in("lr=0.4,accuracy,12.3,0.5,sample,3,,the paper")
+    assert (filled.published["value"], filled.rate, filled.is_rate_assumed) == ("12.3", "0.4", False)
+
+
+@pytest.mark.parametrize("fields", ["12.3 %,,,,,", "12,3,,,,,", "12.3,+-1,,,,", "12.3,1,std,,,", "12.3,1,,three,,"])
+def test_a_malformed_number_is_refused_with_its_line(fill_in, fields):
+    with pytest.raises(Error, match="qgm_cifar10.csv, line 2"):
+        fill_in(f",accuracy,{fields}")
 
 
 def test_another_header_is_refused(tmp_path):
@@ -74,6 +93,8 @@ def test_every_table_names_known_metrics_and_each_number_once():
 def test_whole_tables_are_there():
     assert len(published.load_table("relaysum-table2").cells) == 26
     assert len(published.load_table("quagmire-norms").cells) == 16
+    grid = published.load_table("qgm-cifar10").cells_in_paper
+    assert (len(grid), sum(bool(cell.published) for cell in grid)) == (54, 5)
 
 
 @pytest.mark.parametrize("name", ["relaysum", "relaysum-figure2.rates"])
@@ -185,6 +206,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
         ("relaysum-table2", 156),
         ("quagmire-norms", 96 + 4 + 1 + 8),
         ("quagmire-models", 192),
+        ("qgm-cifar10", 2 * 54 * 3),
         ("scadles-figure6", 96),
         ("jobs/sweeps/accuracy_lost.toml", 725),
     ],

@@ -68,7 +68,7 @@ def test_seeds_needed_by_hand():  # 2.571 / sqrt(6) > 1 > 2.447 / sqrt(7)
         ("fedavg-fashion-mnist", "round 1/iid", (78.5, 2.9 * 5**0.5 / 2.7764, 5)),
         ("fedavg-fashion-mnist", "round 50/2 classes", (71.61, 3.86, 5)),
         ("relaysum-figure2", "D2, ring/12", (43.1, 5.22, 10)),
-        ("qgm-introduction", "ring, 16 workers/alpha 1", (88.88, 0, math.inf)),
+        ("qgm-cifar10", "EvoNorm, DSGD/ring of 16: alpha 1", (88.88, 0, math.inf)),
     ],
 )
 def test_published_spreads_become_sample_deviations(table, cell, wanted):
@@ -168,14 +168,14 @@ def test_without_runs_nothing_has_a_verdict(empty_status):
     assert (judged, not_run + no_verdict) == ([0, 0, 0], len(empty_status.scores))
     block = empty_status.by_table()
     rows = {row[0]: row[4:] for row in block.rows}
-    assert [rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-introduction"]] == [[12, 2], [14, 2], [0, 5]]
+    assert [rows["dpa-fashion-mnist"], rows["quagmire-norms"], rows["qgm-cifar10"]] == [[12, 2], [14, 2], [0, 5]]
     assert max(map(len, layout.as_text(block).splitlines())) <= 80
 
 
 def test_cells_without_a_verdict_cost_nothing(empty_status):
     runs = {row[0]: row[1] for row in empty_status.missing().rows}
     assert runs["quagmire-norms"] == 14 * 3
-    assert "qgm-introduction" not in runs
+    assert "qgm-cifar10" not in runs
 
 
 def test_every_cost_is_known_and_names_its_processor(empty_status):
