@@ -10,6 +10,7 @@ from skewbench.papers.published import PublishedCell, PublishedTable
 from skewbench.report.layout import Block, unique
 
 MARKS = {
+    "!": "not comparable: from a smoke test, or with other options than the table's",
     "*": "our set-up differs from the paper's, or the paper's is not fully known",
     "†": "at a learning rate of our own",
     "‡": "includes runs that diverged, or ended near chance level",
@@ -60,7 +61,9 @@ def equal_counts(results: list[CellResult]) -> str:
 def marks(result: CellResult) -> str:
     """Returns the keys of MARKS that apply to a result."""
     text = ""
-    if result.departures or result.cell.no_verdict or result.rate == comparison.ASSUMED:
+    if result.departures:
+        text += "!"
+    elif result.cell.no_verdict or result.rate == comparison.ASSUMED:
         text += "*"
     if result.rate == comparison.TUNED:
         text += "†"

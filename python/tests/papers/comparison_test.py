@@ -172,7 +172,7 @@ def test_published_and_other_learning_rates_are_two_tables(write):
     write(options | {"momentum": "0", "lr": "0.3"}, 0.85, name)
     assert [row("RelaySGD/alpha 1", name, block)[1] for block in (0, 1)] == ["80.0 n=1", "85.0 n=1"]
     assert re.search("at the paper's learning rates.*at our own learning rates", text(name))
-    assert grid(name)["RelaySGD"][:2] == ["", "87.4 / 80.0*"], "the paper's learning rate, in another set-up"
+    assert grid(name)["RelaySGD"][:2] == ["", "87.4 / 80.0!"], "the paper's learning rate, in another set-up"
 
 
 def test_a_cell_without_its_number_shows_ours_and_prefers_a_tuned_learning_rate(write):
