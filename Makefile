@@ -27,7 +27,7 @@ ifneq ($(words $(BUILD)),1)
 $(error BUILD='$(BUILD)' must be a path without blanks; a relative path or a link to the folder will do)
 endif
 # What make creates in BUILD beside bin/ and lib/. It replaces and deletes these, so they must not be somebody else's.
-BUILT := bit_identical cuda cuda_found cuda_on_cpu gpu mypy obj setup.log simgrid site skewbench.tar.xz stamps tests units venv
+BUILT := bit_identical compile.log cuda cuda_found cuda_on_cpu gpu mypy obj setup.log simgrid site skewbench.tar.xz stamps tests units venv
 IS_OURS := $(filter build,$(BUILD))$(wildcard $(addprefix $(BUILD)/stamps/,compile source_list sources))
 FOREIGN := $(if $(IS_OURS),,$(wildcard $(addprefix $(BUILD)/,bin lib $(filter-out cuda_found,$(BUILT)))))
 ifneq ($(FOREIGN),)
@@ -68,7 +68,10 @@ CORES = $(call ask_launch,launch.cores())
 CPUS  = $(call ask_launch,max(1$(comma) int(min(launch.cpu_quota()$(comma) len(os.sched_getaffinity(0))))))
 
 # Targets compile in a second make, which sees the packages that set-up has installed. It uses every CPU, unless -j was given.
-PARALLEL_MAKE = $(HEARTBEAT) $(MAKE) --no-print-directory HEARTBEAT= $(if $(filter -j%,$(MAKEFLAGS)),,-j$(CPUS))
+SECOND_MAKE   = $(MAKE) --no-print-directory HEARTBEAT= $(if $(filter -j%,$(MAKEFLAGS)),,-j$(CPUS))
+PARALLEL_MAKE = $(HEARTBEAT) $(SECOND_MAKE)
+IS_DRY_RUN    = $(findstring n,$(firstword -$(MAKEFLAGS)))
+QUIET_MAKE    = $(HEARTBEAT) $(if $(V)$(IS_DRY_RUN),,--log $(BUILD)/compile.log) $(SECOND_MAKE)
 
 .PHONY: help run test test-more test-full test-gpu setup deps build python install uninstall bundle format lint docs site site-tools clean
 
@@ -82,7 +85,7 @@ WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/c
 SET_DATA   = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
 run: ## set up, build, train a first sweep, time communication
 	$(call set_up,gtest benchmark tools) --system
-	+$(PARALLEL_MAKE) $(if $(WANTS_CUDA),,NVCC=) venv $(SKEWBENCH) $(addprefix $(BUILD)/bin/,train comm_bench topology partition)
+	+$(QUIET_MAKE) $(if $(WANTS_CUDA),,NVCC=) venv $(SKEWBENCH) $(addprefix $(BUILD)/bin/,train comm_bench topology partition)
 	$(SKEWBENCH) sweep run jobs/sweeps/first.toml --jobs $(CORES) $(SET_DATA); code=$$?; \
 	echo; $(SKEWBENCH) bench comm --quick || code=$$?; \
 	echo; $(SKEWBENCH) report jobs/sweeps/first.toml && exit $$code
@@ -95,7 +98,6 @@ run: ## set up, build, train a first sweep, time communication
 RUN_TESTS = $(PYTHON) -m tools.run_tests --cuda $$($(CUDA_WORKS) && echo on_cpu || echo none) \
   $(if $(ONLY),--only $(call quote,$(ONLY))) $(if $(SANITIZE),--timeout 3600)
 # $(call build_tests,OPTIONS): builds what the tests need that these options choose. Under -n, Python must not start.
-IS_DRY_RUN  = $(findstring n,$(firstword -$(MAKEFLAGS)))
 build_tests = chosen=$(if $(IS_DRY_RUN),,$$($(RUN_TESTS) $(1) --targets | sed '/\//s|^|$(BUILD)/|')); \
   $(PARALLEL_MAKE) $${chosen:-try-pytorch programs tests}
 

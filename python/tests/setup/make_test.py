@@ -273,3 +273,13 @@ def test_a_silent_step_gets_a_heartbeat_and_keeps_its_output_and_exit_code(call)
     lines = call("sh", "-c", f"jobs/setup/heartbeat.sh sh -c '{step}' >log; echo $? >>log; cat log").splitlines()
     assert re.fullmatch(r"  still working, \d+ s", lines[1])
     assert [line for line in lines if "working" not in line] == ["first", "halfway", "3"]
+
+
+def test_a_logged_make_shows_one_line_and_its_errors(clone, call):
+    steps = "echo '  CXX      a.cc'; echo '  LINK     a'; echo 'a.cc:1: warning: unused' >&2; exit $0"
+    run = 'jobs/setup/heartbeat.sh --log log sh -c "$0" "$1" 2>&1; echo $?'
+    for code, errors in (("0", []), ("3", ["a.cc:1: warning: unused"])):
+        progress, *rest = call("sh", "-c", run, steps, code).splitlines()
+        assert progress.startswith("compiling (log: log)")
+        assert rest == [*errors, code]
+        assert len((clone / "log").read_text().splitlines()) == 3
