@@ -5,7 +5,6 @@
 OWN_VARIABLES := BUILD CHECK CUDA DATA DEPS ONLY OPTIONS PACKAGES PREFIX REVISION SANITIZE UNITY V WERROR
 $(foreach name,$(OWN_VARIABLES),$(if $(filter environment,$(origin $(name))),$(eval undefine $(name))))
 BUILD  ?= $(if $(SANITIZE),build-sanitize,build)
-MPICXX ?= mpicxx
 MARCH  ?= native
 UNITY  ?= 1
 PREFIX ?= /usr/local
@@ -22,6 +21,11 @@ override DEPS := $(call absolute,$(DEPS))
 # NVIDIA's installers do not put nvcc on the PATH.
 export PATH := $(or $(DEPS),$(CURDIR)/.deps)/bin:$(PATH):/usr/local/cuda/bin
 SET_PATH    := PATH=$(call quote,$(PATH));
+# On a Cray, the compiler CC links the site's MPI. It is preferred to any mpicxx but that of DEPS.
+CC_LINKS_MPI := echo 'int main() { MPI_Finalize(); }' | CC -include mpi.h -x c++ - -o /dev/null >/dev/null 2>&1
+ifndef MPICXX
+MPICXX := $(shell $(SET_PATH) [ ! -e $(call quote,$(or $(DEPS),.deps)/bin/mpicxx) ] && $(CC_LINKS_MPI) && echo CC || echo mpicxx)
+endif
 $(foreach switch,SANITIZE CHECK V NVCC,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 ifneq ($(words $(BUILD)),1)
 $(error BUILD='$(BUILD)' must be a path without blanks; a relative path or a link to the folder will do)

@@ -22,7 +22,15 @@ from typing import Any, NamedTuple
 
 from skewbench import Error, spinner
 from skewbench.launch.cleanup import guard, process_folder, temporary_base
-from skewbench.launch.mpi_launcher import MPICH, OPENMPI, Launcher, find_launcher, is_one_host, mpi_library  # noqa: F401
+from skewbench.launch.mpi_launcher import (  # noqa: F401
+    MPICH,
+    OPENMPI,
+    SRUN,
+    Launcher,
+    find_launcher,
+    is_one_host,
+    mpi_library,
+)
 from skewbench.launch.processors import cached_output, cores, cpu_quota, default_ranks, gpus, pool_size  # noqa: F401
 
 CHECKPOINT_TIMEOUT = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes

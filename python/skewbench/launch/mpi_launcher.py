@@ -17,7 +17,8 @@ from skewbench.launch.processors import cached_output, cores, owns_cpuset
 OPENMPI, MPICH, SRUN = "Open MPI", "MPICH", "srun"
 
 # Patterns for the output of ldd and of `mpirun --version`. MPICH and its derivatives share the name libmpi.so.12.
-_LIBRARIES = {OPENMPI: r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)", MPICH: r"libmpich|libmpi\.so\.12"}
+_CRAY = r"libmpi_\w+\.so\.12"  # its name includes the compiler, as in libmpi_gnu_123.so.12
+_LIBRARIES = {OPENMPI: r"libmpi\.so\.[2-9]\d|libopen-(pal|rte)", MPICH: rf"libmpich|libmpi\.so\.12|{_CRAY}"}
 _BANNERS = {OPENMPI: r"Open MPI|OpenRTE|Open RTE", MPICH: r"HYDRA|MPICH|Intel\(R\) MPI"}
 _LAUNCHERS = {
     OPENMPI: ("mpirun.openmpi", "mpirun", "mpiexec"),
@@ -64,8 +65,8 @@ class Launcher:
 
     def options(self, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
         """Returns the options for placing the ranks, except those that the user has chosen."""
-        if self.kind == SRUN and threads > 1:
-            return [f"--cpus-per-task={threads}"]
+        if self.kind == SRUN:
+            return self._srun_options(bind, threads)
         if self.kind != OPENMPI:
             return []
         in_command = " ".join(self.command[1:]).lower()
@@ -83,23 +84,38 @@ class Launcher:
             options += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and spins
         return options
 
+    def _srun_options(self, bind: bool, threads: int) -> list[str]:
+        stated = " ".join(self.command)
+        options = []
+        if not re.search(r" (--exclusive|--overlap)", stated):  # else a second step would wait for the first
+            options.append("--overlap")
+        if not re.search(r" (-c|--cpus-per-task)", stated):  # else each rank may inherit the job's value
+            options.append(f"--cpus-per-task={threads}")
+        if not bind and "--cpu-bind" not in stated:
+            options.append("--cpu-bind=none")
+        return options
+
 
 def _candidates(program: str | Path) -> list[str]:
     """Returns launchers to try. Those beside the MPI library come first: PATH may begin with another, as in conda."""
+    libraries = cached_output("ldd", str(program))
+    if re.search(_CRAY, libraries) and shutil.which(SRUN):  # any mpirun there belongs to another MPI
+        return [SRUN]
     names = _LAUNCHERS[mpi_library(program)]
-    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", cached_output("ldd", str(program)))
+    linked = re.search(r"libmpi(?:ch)?\.so\S* => (/.*) \(0x", libraries)
     prefixes = list(Path(linked[1]).resolve().parents)[1:3] if linked else []  # PREFIX/lib or PREFIX/lib/ARCHITECTURE
     candidates = []
     for prefix in prefixes:
         for name in names:
             path = str(prefix / "bin" / name)
             candidates.append(name if shutil.which(name) == path else path)
-    return [*candidates, *names]
+    return [*candidates, *names, SRUN]
 
 
-def find_launcher(program: str | Path) -> Launcher:
+def find_launcher(program: str | Path, for_job: bool = False) -> Launcher:
     """Returns the launcher for the MPI library of `program`. The environment variable MPIRUN overrides the choice.
 
+    It is srun if that library has no mpirun, but only within a Slurm job, or `for_job`, which means for a job script.
     Raises Error if there is none, or if MPIRUN belongs to another library, which would start independent singletons.
     """
     library = mpi_library(program)
@@ -109,7 +125,9 @@ def find_launcher(program: str | Path) -> Launcher:
         if not command or not shutil.which(command[0]):
             continue
         if Path(command[0]).name == SRUN:
-            return Launcher(command, SRUN)
+            if wanted or for_job or "SLURM_JOB_ID" in os.environ:  # elsewhere, each case would wait in the queue
+                return Launcher(command, SRUN)
+            raise Error("this MPI has no mpirun: run inside salloc or a job, or set MPIRUN=srun")
         kind = _kind(_BANNERS, cached_output(command[0], "--version"))
         if not library or not kind or kind == library:
             return Launcher(command, kind or library)

@@ -55,7 +55,7 @@ class Cluster:
     gpus_per_case: int = 1
     binding: str = "core"
     modules: list = field(default_factory=list)
-    launcher: str = "mpirun"
+    launcher: str = "auto"
     at_once: int = 0
     march: str = ""
     sbatch: list = field(default_factory=list)
@@ -131,7 +131,9 @@ class Cluster:
 
     def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
         """Returns the launcher with its options. In a shared job, slurm_job.sh binds the ranks instead."""
-        words = _words(self.launcher, "'launcher'")
+        if not program.exists():  # a dry run: the build for these nodes will link the same MPI
+            program = BUILD / "bin" / program.name
+        words = self._auto_launcher(program) if self.launcher == "auto" else _words(self.launcher, "'launcher'")
         if not words:
             raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
         threads = self.threads_per_rank
@@ -144,12 +146,7 @@ class Cluster:
                 words.append(f"--cpus-per-task={threads}")
             return words
 
-        if not program.exists():  # a dry run: the build for these nodes will link the same MPI
-            program = BUILD / "bin" / program.name
         library = launch.mpi_library(program)
-        if library and words == ["mpirun"] and not self.modules:  # the job's PATH may begin with another MPI
-            with contextlib.suppress(Error):  # it may be installed only on the compute nodes
-                words = launch.find_launcher(program).command
         binding = "none" if shares_job else self.binding
         options = ["-np", str(ranks), "--bind-to", binding]
         if library == launch.OPENMPI:  # allow more ranks than cores; the result records it
@@ -160,6 +157,15 @@ class Cluster:
         if threads > 1 and binding == "core":
             options += ["--map-by", f"slot:PE={threads}"]
         return words + options
+
+    def _auto_launcher(self, program: Path) -> list[str]:
+        """Returns the mpirun of the program's MPI library, or srun if it has none."""
+        with contextlib.suppress(Error):  # it may be installed only on the compute nodes
+            found = launch.find_launcher(program, for_job=True)
+            needs_path = launch.mpi_library(program) and not self.modules  # the job's PATH may begin with another MPI
+            if found.kind == launch.SRUN or needs_path:
+                return found.command
+        return ["mpirun"]
 
     def require(self, program: Path, dry_run: bool, needs_cuda: bool = False) -> None:
         """Raises Error if a program is not built, or lacks the CUDA that its job needs. A dry run only warns."""

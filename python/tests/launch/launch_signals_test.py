@@ -60,7 +60,7 @@ class Commands:
         text = f'name = "{name}"\nreason = "A test."\n[defaults]\n{DEFAULTS}[[grid]]\nseed = {list(seeds)}\n'
         return write_file(self.folder / f"{name}.toml", text)
 
-    def job_script(self, sweep, launcher="mpirun"):
+    def job_script(self, sweep, launcher="auto"):
         """Submits a sweep to an sbatch that does nothing, and returns the job script."""
         write_file(self.folder / "sbatch", "#!/bin/sh\n", executable=True)
         write_file(self.folder / "cluster.toml", f'time = "10:00"\nranks-per-node = 3\nlauncher = "{launcher}"\n')

@@ -15,7 +15,8 @@ import h5py
 
 from skewbench import Error
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
+from skewbench.sweep.cluster_file import Cluster
 from tests.fixture import ROOT, FolderTest, write_file
 from tests.train.helpers import COMMAND, SECONDS, SMALL, TRAIN, words
 
@@ -213,6 +214,25 @@ class Choices(unittest.TestCase):
         self.assertEqual(options(ranks=4, bind=False), "--oversubscribe --bind-to none")
         self.assertEqual(options(ranks=2, threads=3), "--oversubscribe --bind-to none --mca mpi_yield_when_idle 1")
         self.assertEqual(options("--oversubscribe", "--bind-to", "socket", ranks=4), "")
+
+    def test_srun_is_chosen_in_jobs_if_the_library_has_no_mpirun(self):
+        def chosen(library, banner, **variables):
+            outputs = {"ldd": f"{library} => /none/lib/{library} (0x0)", "mpirun": banner}
+            with (
+                mock.patch.object(mpi_launcher, "cached_output", lambda command, *_: outputs[command]),
+                mock.patch.object(shutil, "which", lambda name: name if name in ("mpirun", "srun") else None),
+                mock.patch.dict(os.environ, variables, clear=True),
+            ):
+                self.assertEqual(Cluster(launcher="mpirun").launch_prefix(TRAIN, 2)[0], "mpirun")
+                in_script = Cluster(modules=["mpi"]).launch_prefix(TRAIN, 2)[0]
+                return in_script, " ".join(launch.find_launcher(TRAIN).start([], 2, bind=False))
+
+        srun = ("srun", "srun --ntasks 2 --overlap --cpus-per-task=1 --cpu-bind=none")
+        self.assertEqual(chosen("libmpi.so.12", "HYDRA", **ONE_TASK), ("mpirun", "mpirun -np 2"))
+        self.assertEqual(chosen("libmpi.so.12", "Open MPI", **ONE_TASK), srun)
+        self.assertEqual(chosen("libmpi_gnu_123.so.12", "HYDRA", **ONE_TASK), srun)
+        self.assertRaisesRegex(Error, "inside salloc", chosen, "libmpi_gnu_123.so.12", "HYDRA")
+        self.assertEqual(chosen("libmpi.so.12", "HYDRA", MPIRUN="srun"), srun)
 
     def test_full_temporary_folders_are_an_error(self):
         with mock.patch.object(shutil, "disk_usage", lambda _: mock.Mock(free=8 << 20)):

@@ -245,6 +245,45 @@ def test_deps_keeps_a_sites_mpi_and_removes_a_failed_environment(call, tmp_path)
     assert everything - with_cuda == {"gxx=12"}
 
 
+@pytest.fixture
+def cray(tmp_path):
+    """Returns the environment of a site with conda, without mpirun, and with a CC that claims to be clang."""
+    tools = tmp_path / "bin"
+    write_file(tools / "conda", '#!/bin/sh\necho "$@"; exit 1', executable=True)
+    for path in [path for folder in os.get_exec_path() for path in Path(folder).glob("*")]:
+        if not path.name.startswith(("mpirun", "mpiexec", "CC")) and not os.path.lexists(tools / path.name):
+            (tools / path.name).symlink_to(path)
+
+    def load(mpi="8.1", rejects="-show"):
+        header = write_file(tmp_path / mpi / "mpi.h", "inline void MPI_Finalize() {}")
+        answers = (
+            f"case $1 in --version) exec echo Cray clang ;; -dumpversion) exec echo 99 ;; {rejects}) exit 1 ;; esac"
+        )
+        write_file(tools / "CC", f'#!/bin/sh\n{answers}\nexec g++ -I{header.parent} "$@"', executable=True)
+        return {"PATH": str(tools), "MAMBA_EXE": str(tools / "conda")}
+
+    return load
+
+
+def test_a_crays_wrapper_compiles_everything_and_another_mpi_behind_it_is_noticed(clone, call, cray, monkeypatch):
+    for name in ("CXX", "MPICXX"):
+        monkeypatch.delenv(name, raising=False)
+    stamp = "build/stamps/compile"
+    call("make", stamp, **cray())
+    assert (clone / stamp).read_text().startswith("CC CC ")
+    call("make", "--question", stamp, **cray())
+    call("make", "--question", stamp, fails=True, **cray(mpi="9.0"))
+    assert "pass CXX=CC" in call("make", "build", "CXX=g++", fails=True, **cray())
+
+
+def test_conda_never_replaces_an_mpi_without_mpirun_or_with_an_old_compiler(call, cray, tmp_path):
+    make = ["make", "deps", f"DEPS={tmp_path}/deps", "MPICXX=CC"]
+    requested = call(*make, fails=True, **cray())
+    assert "installing" in requested and "openmpi" not in requested
+    said = call(*make, fails=True, **cray(rejects="-std=c++20"))
+    assert "cannot build with" in said and "installing" not in said
+
+
 def test_setup_explains_how_to_proceed_without_root(call, compiler_without):
     said = call("make", "run", "APT=no", f"CXX={compiler_without('fmt')}", fails=True, CONDA_PREFIX="/conda/base")
     assert re.search(r"(?s)fmt: cannot find -lfmt.*/conda/base.*install.* libfmt-dev.*make deps", said)
