@@ -189,28 +189,29 @@ Route parse_route(const std::string& text, int workers) {
 
 TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes,
                            const Route& allowed) {
-  using Kind = Route::Kind;
+  using RouteKind = Route::Kind;
   if (collective == Collective::encoded_mean)
-    return time_collective(network, workers, Collective::mean, bytes, {Kind::direct});
-  if (workers == 1) return {allowed.kind == Kind::fastest ? Route{Kind::ring} : allowed, 0};
+    return time_collective(network, workers, Collective::mean, bytes, {RouteKind::direct});
+  if (workers == 1) return {allowed.kind == RouteKind::fastest ? Route{RouteKind::ring} : allowed, 0};
   const RouteTimer timer{network, workers, collective == Collective::mean, bytes};
-  if (allowed.kind == Kind::direct) return {allowed, timer.direct()};
-  if (allowed.kind == Kind::best) {
+  if (allowed.kind == RouteKind::direct) return {allowed, timer.direct()};
+  if (allowed.kind == RouteKind::best) {
     const double ring_tree_or_hub = time_collective(network, workers, collective, bytes).seconds;
-    const double one_hop = time_collective(network, workers, Collective::gather, bytes, {Kind::direct}).seconds;
+    const double one_hop = time_collective(network, workers, Collective::gather, bytes, {RouteKind::direct}).seconds;
     return {allowed, std::min({ring_tree_or_hub, timer.direct(), one_hop})};
   }
-  const auto is_allowed = [&](Kind kind) { return allowed.kind == kind || allowed.kind == Kind::fastest; };
+  const auto is_allowed = [&](RouteKind kind) { return allowed.kind == kind || allowed.kind == RouteKind::fastest; };
   TimedRoute best{allowed, std::numeric_limits<double>::infinity()};
   const auto consider = [&](Route route, double seconds) {
     if (seconds < best.seconds) best = {route, seconds};
   };
-  if (is_allowed(Kind::ring)) consider({Kind::ring}, timer.ring());
-  if (is_allowed(Kind::tree)) consider({Kind::tree}, timer.tree());
+  if (is_allowed(RouteKind::ring)) consider({RouteKind::ring}, timer.ring());
+  if (is_allowed(RouteKind::tree)) consider({RouteKind::tree}, timer.tree());
   if (allowed.hub)
     consider(allowed, timer.through(*allowed.hub));
-  else if (is_allowed(Kind::hub))
-    for (int hub = 0; hub < std::min(timer.distinct(), kMaxHubs); ++hub) consider({Kind::hub, hub}, timer.through(hub));
+  else if (is_allowed(RouteKind::hub))
+    for (int hub = 0; hub < std::min(timer.distinct(), kMaxHubs); ++hub)
+      consider({RouteKind::hub, hub}, timer.through(hub));
   return best;
 }
 

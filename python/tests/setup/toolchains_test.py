@@ -34,7 +34,7 @@ QUICK_BUILD = (
 IMAGES = (
     "--dataset synthetic:12x12x3,4,96,8 --model lenet5 --workers 4 --batch 3 --lr 0.01 --epochs 3steps --trajectory"
 )
-GOSSIP = "--operations gossip --topologies ring --workers 4 --sizes 4K"
+GOSSIP = "--operations gossip,gossip:int8 --topologies ring --workers 4 --sizes 4K"
 ARM_LIBRARIES = "libopenmpi-dev libhdf5-dev libdnnl-dev libfmt-dev libcli11-dev zlib1g-dev"
 SRUN = """#!/bin/bash
 while [[ $1 = -* ]]; do
@@ -220,4 +220,4 @@ def test_arm_gives_the_results_of_x86(call, folder):
         np.testing.assert_allclose(parameters, result(folder / "x86.h5")[0], rtol=0, atol=tolerance, equal_nan=False)
         for name in ("arm.h5", "x86.h5"):
             (folder / name).unlink()
-    assert "PASSED" in emulate("neoverse-n1", "comm_bench", GOSSIP)
+    assert "4 KiB" in emulate("neoverse-n1", "comm_bench", GOSSIP)  # it fails if a row is incorrect
