@@ -26,6 +26,13 @@ CC_LINKS_MPI := echo 'int main() { MPI_Finalize(); }' | CC -include mpi.h -x c++
 ifndef MPICXX
 MPICXX := $(shell $(SET_PATH) [ ! -e $(call quote,$(or $(DEPS),.deps)/bin/mpicxx) ] && $(CC_LINKS_MPI) && echo CC || echo mpicxx)
 endif
+# One compiler must build everything. By default it is g++, unless MPI's wrapper calls another.
+compiler_version = $(shell $(SET_PATH) $(1) -dumpversion 2>/dev/null)
+ifeq ($(origin CXX),default)
+ifneq ($(filter-out $(call compiler_version,$(CXX)),$(call compiler_version,$(MPICXX))),)
+CXX := $(MPICXX)
+endif
+endif
 $(foreach switch,SANITIZE CHECK V NVCC,$(eval override $(switch) := $$(call is_on,$$($(switch)))))
 ifneq ($(words $(BUILD)),1)
 $(error BUILD='$(BUILD)' must be a path without blanks; a relative path or a link to the folder will do)

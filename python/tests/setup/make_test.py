@@ -273,11 +273,12 @@ def test_a_crays_wrapper_compiles_everything_and_another_mpi_behind_it_is_notice
     assert (clone / stamp).read_text().startswith("CC CC ")
     call("make", "--question", stamp, **cray())
     call("make", "--question", stamp, fails=True, **cray(mpi="9.0"))
+    assert " CXX='CC' MPICXX='CC' " in call("make", "-n", "missing", **cray()), "set-up must probe the same compiler"
     assert "pass CXX=CC" in call("make", "build", "CXX=g++", fails=True, **cray())
 
 
 def test_conda_never_replaces_an_mpi_without_mpirun_or_with_an_old_compiler(call, cray, tmp_path):
-    make = ["make", "deps", f"DEPS={tmp_path}/deps", "MPICXX=CC"]
+    make = ["make", "deps", f"DEPS={tmp_path}/deps", "CXX=CC", "MPICXX=CC"]
     requested = call(*make, fails=True, **cray())
     assert "installing" in requested and "openmpi" not in requested
     said = call(*make, fails=True, **cray(rejects="-std=c++20"))

@@ -166,11 +166,14 @@ def result(path):
         return file["trajectory"][()], read_attributes(file["environment"])
 
 
-def test_a_cray_with_clang_builds_trains_benchmarks_and_submits(call, folder):
+def test_a_cray_with_clang_builds_trains_benchmarks_and_submits(call, folder, monkeypatch):
+    for name in ("CXX", "MPICXX", "MPIRUN"):
+        monkeypatch.delenv(name, raising=False)
     require_packages("clang", "libomp-dev", "libmpich-dev", "pkg-config")
     build = Path(f"{BUILD}-cray")
     path = simulate_cray(call, build / "cray")
-    build_drivers(call, build, "MPICXX=CC", PATH=path)
+    assert "MPI" not in call("make", f"BUILD={build}", "DEPS=", "missing", cwd=ROOT, PATH=path)
+    build_drivers(call, build, PATH=path)
 
     def skewbench(words, **variables):
         return call(sys.executable, "-m", "skewbench", *words.split(), PATH=path, SKEWBENCH_BUILD=build, **variables)
