@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import statistics
 import typing
 from pathlib import Path
 
@@ -11,9 +12,11 @@ import click
 from skewbench.bench import codec_costs
 from skewbench.bench.comm_results import size_text
 from skewbench.paths import ROOT
-from skewbench.report import layout
+from skewbench.report import layout, metrics
 from skewbench.report.figure_style import QUIET, STYLE, axis, distinct_styles, panels, plt, save, ticker
+from skewbench.report.intervals import mean_interval
 from skewbench.report.layout import bytes_text, time_text
+from skewbench.results import stored
 
 RESULTS = ROOT / "results"
 RECORD = RESULTS / "timings/communication.csv"
@@ -30,6 +33,7 @@ class Timing(typing.NamedTuple):
 
     part: str
     operation: str
+    topology: str
     transport: str
     workers: int
     ranks: int
@@ -37,10 +41,16 @@ class Timing(typing.NamedTuple):
     seconds: float
     payload_bytes: int  # the mean over workers
     wire_bytes: int  # the sum over ranks
+    host_bytes: int  # what the busiest host sends to others
     revision: str
     cpu: str
     cores: int
     mpi: str
+
+    @property
+    def host_vectors(self) -> float:
+        """What the busiest host sends to others in a round, in float32 vectors."""
+        return self.host_bytes / self.vector_bytes
 
 
 class SimulatedStep(typing.NamedTuple):
@@ -103,6 +113,43 @@ def codecs_table(rows: list[Timing]) -> layout.Block:
     return layout.Block("", ["codec", "sent per worker", "compute time", "break-even", "round at 1 Gbit/s"], table, 1)
 
 
+def hosts_table(rows: list[Timing]) -> layout.Block:
+    """Returns the vectors that the busiest host sends, and the time of a round, without and with reordered ranks."""
+    table = []
+    for plain, reordered in zip(select(rows, part="many_ranks"), select(rows, part="many_ranks_reordered")):
+        vectors = f"{plain.host_vectors:.3g} → {reordered.host_vectors:.3g}"
+        times = f"{time_text(plain.seconds)} → {time_text(reordered.seconds)}"
+        table.append([plain.operation, plain.topology, vectors, times])
+    return layout.Block("", ["operation", "topology", "vectors", "round at 100 Mbit/s"], table, 2)
+
+
+def all_reduce_table(rows: list[Timing]) -> layout.Block:
+    """Returns the vectors that the busiest host sends in each all-reduce, and its time on links of two speeds."""
+    table = []
+    for fast, slow in zip(select(rows, part="all_reduces"), select(rows, part="all_reduces_on_slow_links")):
+        table.append([fast.operation, f"{fast.host_vectors:.2f}", time_text(fast.seconds), time_text(slow.seconds)])
+    return layout.Block("", ["operation", "vectors", "round at 100 Mbit/s", "at 10 Mbit/s"], table, 1)
+
+
+def accuracy_table() -> layout.Block:
+    """Returns the accuracy in float32, and each codec's paired difference from it, for the claim `differences`."""
+    accuracies: dict[tuple, dict] = {}  # {setting: {codec: {seed: %}}}
+    for run in stored.runs("differences"):
+        setting = tuple(run.config[name] for name in ("model", "algorithm", "topology", "workers", "epochs"))
+        by_seed = accuracies.setdefault(setting, {}).setdefault(run.config["codec"], {})
+        by_seed[run.config["seed"]] = metrics.metric_value(run, "accuracy")
+    table = []
+    for (model, algorithm, topology, workers, steps), by_codec in sorted(accuracies.items()):
+        plain = by_codec["none"]
+        cells = [model, algorithm, f"{topology} of {workers}", steps.removesuffix("steps")]
+        cells.append(f"{statistics.mean(plain.values()):.1f} %")
+        for codec in ("int8", "int4"):
+            change = mean_interval([by_codec[codec][seed] - plain[seed] for seed in plain])
+            cells.append(f"{change.middle:+.2f} ± {change.high - change.middle:.2f}")
+        table.append(cells)
+    return layout.Block("", ["model", "algorithm", "topology", "steps", "float32", "int8", "int4"], table, 3)
+
+
 def steps_table(rows: list[Timing]) -> layout.Block:
     """Returns the time of a step and the bytes that a worker sends in it, by workers and method."""
     table = []
@@ -147,7 +194,13 @@ def _transports_figure(rows: list[Timing]) -> plt.Figure:
     return figure
 
 
-TABLES = {"transports": transports_table, "codecs": codecs_table, "steps": steps_table}
+TABLES = {
+    "transports": transports_table,
+    "codecs": codecs_table,
+    "hosts": hosts_table,
+    "all-reduce": all_reduce_table,
+    "steps": steps_table,
+}
 
 
 def draw_figure(rows: list[Timing], folder: Path = RESULTS / "summaries") -> None:
@@ -157,11 +210,13 @@ def draw_figure(rows: list[Timing], folder: Path = RESULTS / "summaries") -> Non
 
 
 @click.command()
-@click.argument("what", type=click.Choice([*TABLES, "simulated", "figure"]))
+@click.argument("what", type=click.Choice([*TABLES, "accuracy", "simulated", "figure"]))
 def main(what: str) -> None:
-    """Print a table of results/summaries/communication.md, or redraw its figure."""
+    """Print a table of the pages on communication and codecs, or redraw the figure."""
     if what == "figure":
         draw_figure(read())
+    elif what == "accuracy":
+        layout.show(accuracy_table(), format="markdown")
     elif what == "simulated":
         layout.show(simulated_table(read(SIMULATION, SimulatedStep)), format="markdown")
     else:

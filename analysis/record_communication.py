@@ -18,12 +18,18 @@ from skewbench.launch import launch
 from skewbench.results import results_file
 from tools.network import hosts
 
-ONE_HOST = "--workers 4 --transports shared,neighbours,mpi,baseline --sizes 4:16M:4"
-FOUR_HOSTS = "--workers 4 --transports neighbours,mpi,baseline --sizes 4:4M:4 --seconds 0.7"
+ONE_HOST = "--topologies ring --workers 4 --transports shared,neighbours,mpi,baseline --sizes 4:16M:4"
+FOUR_HOSTS = "--topologies ring --workers 4 --transports neighbours,mpi,baseline --sizes 4:4M:4 --seconds 0.7"
 CODECS = (
-    "--operations gossip,gossip:qsgd,gossip:ternary,gossip:sign,gossip:top_k,gossip:random_k --sizes 4MB "
-    "--transports auto --seconds 3"
+    "--operations gossip,gossip:int8,gossip:int4,gossip:qsgd,gossip:ternary,gossip:sign,gossip:top_k,gossip:random_k "
+    "--sizes 4MB --transports auto --seconds 3"
 )
+MANY_RANKS = "--sizes 256K --transports auto --iterations 5"
+ON_GRAPHS = (
+    "--operations gossip,gossip:int4 --topologies social_network",
+    "--operations relay_sum --topologies binary_tree,social_network_tree",
+)
+ALL_REDUCES = "--operations all_reduce,all_reduce:bf16,all_reduce:int8,all_reduce:bf16:group=8,all_reduce:int8:group=8"
 TOPOLOGIES = {"d_psgd": "ring", "relaysgd": "double_binary_trees", "all_reduce_sgd": "complete"}
 WORKERS = (4, 16, 64, 256, 1024, 4096)
 TRAINING = (  # 650 parameters
@@ -51,7 +57,7 @@ def _environment_columns(facts: dict) -> dict:
 def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) -> list[Timing]:
     """Returns the rows of one call of comm_bench."""
     with tempfile.TemporaryDirectory() as folder:
-        run_program(launcher, "comm_bench", f"--topologies ring {options}", ranks, Path(folder, "rows"))
+        run_program(launcher, "comm_bench", options, ranks, Path(folder, "rows"))
         result = comm_results.read(Path(folder, "rows.h5"))
     timings = []
     for row in result.rows:
@@ -60,6 +66,7 @@ def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) 
         timing = Timing(
             part=part,
             operation=row["operation"],
+            topology=row["topology"],
             transport=row["transport"],
             workers=row["workers"],
             ranks=ranks,
@@ -67,6 +74,7 @@ def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) 
             seconds=float(f"{row['t_p50_s']:.4g}"),
             payload_bytes=row["payload_bytes"] // row["workers"],
             wire_bytes=row["wire_bytes"],
+            host_bytes=int(row["busiest_host_bytes"]),
             **_environment_columns(result.facts),
         )
         timings.append(timing)
@@ -85,6 +93,7 @@ def time_steps(launcher: launch.Launcher, algorithm: str, workers: int) -> Timin
     return Timing(
         part="steps",
         operation=algorithm,
+        topology=TOPOLOGIES[algorithm],
         transport=result.config["exchange"],
         workers=workers,
         ranks=2,
@@ -92,6 +101,7 @@ def time_steps(launcher: launch.Launcher, algorithm: str, workers: int) -> Timin
         seconds=float(f"{seconds:.4g}"),
         payload_bytes=round(result.rows["payload_bytes"][-1].mean() / steps[-1]),
         wire_bytes=round(result.rows["wire_bytes"][-1].sum() / steps[-1]),
+        host_bytes=0,
         **_environment_columns(result.environment),
     )
 
@@ -103,6 +113,14 @@ def measure() -> list[Timing]:
         launcher = cluster.launcher(bench)
         rows = time_rounds("four_hosts", launcher, 4, FOUR_HOSTS)
         rows += time_rounds("codecs_on_four_hosts", launcher, 4, f"--workers 4 {CODECS}")
+        cluster.limit("100mbit")  # slow, because 32 ranks share the cores
+        launcher = cluster.launcher(bench, ranks_per_host=8)
+        for options in ON_GRAPHS:
+            rows += time_rounds("many_ranks", launcher, 32, f"{options} {MANY_RANKS} --reorder-ranks off")
+            rows += time_rounds("many_ranks_reordered", launcher, 32, f"{options} {MANY_RANKS}")
+        rows += time_rounds("all_reduces", launcher, 32, f"{ALL_REDUCES} {MANY_RANKS}")
+        cluster.limit("10mbit")
+        rows += time_rounds("all_reduces_on_slow_links", launcher, 32, f"{ALL_REDUCES} {MANY_RANKS}")
     launcher = launch.find_launcher(bench)
     rows += time_rounds("one_host", launcher, 2, ONE_HOST)
     rows += time_rounds("codecs", launcher, 1, f"--workers 8 {CODECS}")
@@ -113,7 +131,7 @@ def measure() -> list[Timing]:
 
 @click.command()
 def main() -> None:
-    """Rewrite the record of results/summaries/communication.md. Needs root and about two minutes."""
+    """Rewrite the record of results/summaries/communication.md. Needs root and about six minutes."""
     launch.catch_signals()  # exits through launch.run(), which ends the ranks
     try:
         rows = measure()
