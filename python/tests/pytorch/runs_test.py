@@ -1,4 +1,4 @@
-"""Tests of skewbench.train and skewbench.read, and of the README's examples."""
+"""Tests of skewbench.train and skewbench.read, and of the manual's example."""
 
 import contextlib
 import functools
@@ -62,7 +62,7 @@ def test_another_function_gets_another_file(folder):
     assert [pickled_task.load(file)(None) for file in files] == [1, 2]
 
 
-def test_the_readme(cli, tmp_path):
+def test_the_example_of_the_manual(cli, tmp_path):
     page = (ROOT / "docs/own_model.md").read_text(encoding="utf-8").replace("\\\n", "")
     source = re.search(r"(?s)```python\n(# mine\.py\n.*?)```", page)[1]
     write_file(tmp_path / "mine.py", source)
