@@ -411,6 +411,8 @@ def points_lost(grid: Grid) -> Drawing | None:
         caption += " A cross means that a seed diverged."
     if len(lines) < len(names) * len(skews) * len(counts):
         caption += " An empty cell lacks one of the two accuracies."
+    if len(names) < len({curve.name for curve in ended}):
+        caption += " Only methods with both IID and skewed runs are shown."
     return Drawing(figure, "Accuracy lost against IID data", caption)
 
 
