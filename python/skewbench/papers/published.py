@@ -31,8 +31,7 @@ FIELD_FORMS = {  # a pattern, and the same in words; each field may also be empt
     "seeds": (r"\d+", "a whole number"),
 }
 NOT_INHERITED = ("notes", "no_verdict", "run", "variant")
-# In `hyperparams`: "lr=0.1;", or "lr 0.1 " within a sentence.
-PUBLISHED_RATE = re.compile(r"\blr(?:=([\d.e-]+)(?=;|$)| ([\d.]+)[ ;])")
+PUBLISHED_RATE = re.compile(rf"\blr *[= ] *({NUMBER})(?=[;, ]|$)")  # in `hyperparams`: "lr=0.1" or "lr 0.1"
 
 
 @dataclass(eq=False)
@@ -233,6 +232,8 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
     ours = content.get("ours", {}) | own_ours
     allowed = {key: [str(item) for item in as_list(value)] for key, value in ours.items()}
     no_verdict = [part["no_verdict"] for part in (content, column, row) if "no_verdict" in part]
+    if is_rate_assumed:
+        no_verdict.append("the paper's learning rate is not known")
     if not row["ours"]:
         allowed = {}
         no_verdict.append("the suite lacks this method")
@@ -263,7 +264,7 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
 def _published_rate(number: dict, stated_rate: str | None) -> str | None:
     """Returns the learning rate in a row of the CSV, or else the one that the table's file states."""
     match = PUBLISHED_RATE.search(number.get("hyperparams", ""))
-    return (match[1] or match[2]) if match else stated_rate
+    return match[1] if match else stated_rate
 
 
 def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[SweepFile]:

@@ -63,7 +63,7 @@ def marks(result: CellResult) -> str:
     text = ""
     if result.departures:
         text += "!"
-    elif result.cell.no_verdict or result.rate == comparison.ASSUMED:
+    elif result.cell.no_verdict:
         text += "*"
     if result.rate == comparison.TUNED:
         text += "†"

@@ -73,7 +73,7 @@ def verdict_warnings(table: PublishedTable) -> list[str]:
     if without < len(cells):
         return [f"{without} of the {len(cells)} cells of {table.name} cannot get a verdict"]
     reasons = [reason for reason in cells[0].no_verdict if all(reason in cell.no_verdict for cell in cells)]
-    return [": ".join([f"{table.name} cannot get a verdict", *reasons])]
+    return [f"{table.name} cannot get a verdict" + (f": {'; '.join(reasons)}" if reasons else "")]
 
 
 def lacking_notes(table: PublishedTable) -> list[str]:

@@ -70,9 +70,9 @@ def without_runs(cell: PublishedCell) -> Judgement:
 
 
 def published_sample(cell: PublishedCell) -> Sample:
-    """Returns the Sample behind a published number. It counts as exact without a spread and a number of seeds."""
+    """Returns the Sample behind a published number. It counts as exact without a spread over several seeds."""
     number = cell.published
-    if not number["std"] or not number["seeds"]:
+    if not number["std"] or int(number["seeds"] or 0) < 2:
         return Sample(float(number["value"]))
     count, deviation = int(number["seeds"]), float(number["std"])
     if number["std_kind"] == "population":

@@ -1,13 +1,14 @@
 """Tests the files of published numbers, the tables that select from them, and the sweeps that tables make."""
 
 import collections
+import math
 import re
 
 import pytest
 
 from skewbench import Error, paths
 from skewbench.option_values import same_value
-from skewbench.papers import comparison, published, published_steps
+from skewbench.papers import comparison, published, published_steps, verdict
 from skewbench.report import metrics
 from skewbench.sweep import driver, sweep_file
 from skewbench.sweep.expansion import ask_defaults, expand
@@ -64,11 +65,17 @@ def fill_in(tmp_path, monkeypatch):
     return fill
 
 
-def test_a_user_fills_in_a_number_and_its_learning_rate(fill_in):
+@pytest.mark.parametrize("rate", ["lr=0.4", "lr = 0.4", "lr 0.4", '"lr=0.4, momentum=0"'])
+def test_a_user_fills_in_a_number_and_its_learning_rate(fill_in, rate):
     empty = fill_in(",accuracy,,,,,,")
     assert (empty.is_in_paper, empty.published, empty.rate, empty.is_rate_assumed) == (True, {}, "0.8", True)
-    filled = fill_in("lr=0.4,accuracy,12.3,0.5,sample,3,,the paper")
+    filled = fill_in(f"{rate},accuracy,12.3,0.5,sample,3,,the paper")
     assert (filled.published["value"], filled.rate, filled.is_rate_assumed) == ("12.3", "0.4", False)
+    assert set(empty.no_verdict) - set(filled.no_verdict) == {"the paper's learning rate is not known"}
+
+
+def test_a_number_from_one_seed_counts_as_exact(fill_in):
+    assert verdict.published_sample(fill_in(",accuracy,12.3,0,population,1,,")).count == math.inf
 
 
 @pytest.mark.parametrize("fields", ["12.3 %,,,,,", "12,3,,,,,", "12.3,+-1,,,,", "12.3,1,std,,,", "12.3,1,,three,,"])
