@@ -94,9 +94,13 @@ help: ## list these targets
 # The first run gets CUDA only if this machine has a GPU, or if CUDA is built already.
 WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/cuda 2>/dev/null)
 SET_DATA   = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
+# A failed case must not stop the later steps, but without a launcher, as on a Cray's login node, none can work.
+REQUIRE_LAUNCHER = $(PYTHON) -Ic 'import sys; from skewbench.launch.launch import find_launcher; \
+  sys.excepthook = lambda _, error, __: sys.exit(f"skewbench: {error}"); find_launcher(sys.argv[1])' $(BUILD)/bin/train
 run: ## set up, build, train a first sweep, time communication
 	$(call set_up,gtest benchmark tools) --system
 	+$(QUIET_MAKE) $(if $(WANTS_CUDA),,NVCC=) venv $(SKEWBENCH) $(addprefix $(BUILD)/bin/,train comm_bench topology partition)
+	$(REQUIRE_LAUNCHER)
 	$(SKEWBENCH) sweep run jobs/sweeps/first.toml --jobs $(CORES) $(SET_DATA); code=$$?; \
 	echo; $(SKEWBENCH) bench comm --quick || code=$$?; \
 	echo; $(SKEWBENCH) report jobs/sweeps/first.toml && exit $$code
