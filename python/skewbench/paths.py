@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import os
 import re
+import shlex
 import subprocess
 import zlib
 from pathlib import Path
@@ -36,7 +37,7 @@ def program(name: str) -> Path:
         return path
     if name == "bench_kernels" and not IN_CLONE:
         raise Error("Google Benchmark was missing when skewbench was installed; add it and install skewbench again")
-    raise Error(f"{path} is not built; run `make build`")
+    raise Error(f"{path} is not built; {build_advice(BUILD)}")
 
 
 @functools.cache  # once is enough, and an edit must not end a sweep that is under way
@@ -48,8 +49,25 @@ def require_current(program: Path) -> None:
     record = program.with_name(f".{program.name}.sources")
     current = subprocess.run([ROOT / "jobs/setup/checksum_sources.sh"], stdout=subprocess.PIPE).stdout
     if not record.exists() or record.read_bytes() != current:
-        options = "" if build.resolve() == (ROOT / "build").resolve() else f" BUILD={build}"
-        raise Error(f"the sources have changed since {relative(program)} was built; run `make build{options}` first")
+        raise Error(f"the sources have changed since {relative(program)} was built; {build_advice(build)} first")
+
+
+def build_advice(build: Path, march: str = "") -> str:
+    """Says how to build a folder. The command keeps the folder's MPI, and its processor unless `march` names one."""
+    is_default = build.resolve() == (ROOT / "build").resolve()
+    if is_default and not IN_CLONE:
+        return "install skewbench again"
+    command = ["make", "build"]
+    if not is_default:
+        command.append(f"BUILD={build.name if build.parent == ROOT else relative(build)}")
+    stamp = build / "stamps/compile"  # "CXX MPICXX -std=... -march=..."
+    settings = re.search(r"(\S+) -std=.* -march=(\S+)", stamp.read_text()) if stamp.exists() else None
+    mpicxx, built_for = settings.groups() if settings else ("mpicxx", "native")
+    if "mpi" in mpicxx and mpicxx != "mpicxx":
+        command.append(f"MPICXX={mpicxx}")
+    if march or built_for != "native":
+        command.append(f"MARCH={march or built_for}")
+    return f"run `{shlex.join(command)}`"
 
 
 def cuda_record(program: Path) -> Path:

@@ -132,11 +132,17 @@ def gpu_day(target: Target, options: list[str]) -> int:
     only_lists = "--list" in options
     if not (target.cluster or target.dry_run or only_lists or launch.gpus()):
         raise Error("there is no CUDA device here; --cluster FILE submits to a node that has one")
-    launcher = launch.find_launcher(target.program("train", needs_cuda=True))
+    train = target.program("train", needs_cuda=True)
+    if target.cluster:
+        launcher = target.cluster.find_launcher(train)
+    else:
+        launcher = launch.find_launcher(train, starts_now=not (target.dry_run or only_lists))
     phases = option_value(options, "--phases") or GPU_TIMING_PHASES
 
-    # Tests run in parallel, so there are more ranks than cores. gpu_day adds -np.
+    # Tests run in parallel, so there are more ranks than cores. gpu_day adds -n.
     mpirun = launcher.command + launcher.options(launch.cores() + 1, bind=False)
+    if launcher.kind == launch.SRUN:
+        mpirun.append("--overcommit")
     commit, changed = repository.state()
     command = [
         "env",
@@ -149,6 +155,9 @@ def gpu_day(target: Target, options: list[str]) -> int:
     ]
     if target.cluster and target.build.is_dir():  # a dry run may have no build
         planned = run_check([*command, "--list"])
+        if only_lists:
+            print(planned, end="")
+            return 0
         for name in sorted(set(re.findall(r'"\$build"/bin/(\w+)', planned)) - {"train"}):
             target.program(name, needs_cuda=True)
     return target.start([Step(command, on_device=True)])

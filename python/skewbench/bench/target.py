@@ -67,6 +67,7 @@ class Target:
         self.build = self.cluster.build if self.cluster else paths.BUILD
         self.stem = _unused_stem(name)
         self._has_warned = False
+        self._needs_gpu = False
 
     def program(self, name: str, needs_cuda: bool = False) -> Path:
         """Returns the path of a compiled program. Raises Error if it is not built, except in a dry run.
@@ -77,6 +78,7 @@ class Target:
         if self.cluster:
             self.cluster.require(path, self.dry_run, needs_cuda)
             paths.require_current(path)
+            self._needs_gpu |= needs_cuda
         elif not self.dry_run:
             paths.program(name)
         return path
@@ -113,7 +115,7 @@ class Target:
             return command
         if self.cluster:
             return self.cluster.launch_prefix(Path(command[0]), step.ranks) + command
-        return launch.find_launcher(command[0]).start(command, step.ranks)
+        return launch.find_launcher(command[0], starts_now=not self.dry_run).start(command, step.ranks)
 
     def _run(self, step: Step) -> int:
         line = self._launch_line(step)
@@ -127,6 +129,8 @@ class Target:
         return launch.run(line, on_device=step.on_device)
 
     def _submit(self, cluster: slurm.Cluster, steps: list[Step], nodes: int | None) -> None:
+        if self._needs_gpu:
+            cluster.note_missing_gpus()
         ranks = max(1, *(step.ranks for step in steps))
         options = [f"--job-name=bench-{self.name}", slurm.output_option(RESULTS, f"{self.stem.name}.out")]
         lines = []

@@ -85,7 +85,7 @@ def worker_count(case: str) -> int:
     return int(re.findall(r"/n(\d+)/", case)[0])
 
 
-def plan(case: str, options: Sequence[str], ranks: int | None) -> Launch:
+def plan(case: str, options: Sequence[str], ranks: int | None, dry_run: bool) -> Launch:
     """Builds the launch command."""
     program = driver()
     threads = int(launch.option_value(options, "--threads") or 1)
@@ -93,8 +93,8 @@ def plan(case: str, options: Sequence[str], ranks: int | None) -> Launch:
     if ranks is None:
         ranks = min(launch.default_ranks(on_device, threads), worker_count(case))
     fills_machine = ranks * threads >= launch.cores()
-    command = launch.find_launcher(program).start([program, *options], ranks, bind=fills_machine, threads=threads)
-    return Launch(command, on_device)
+    launcher = launch.find_launcher(program, starts_now=not dry_run)
+    return Launch(launcher.start([program, *options], ranks, bind=fills_machine, threads=threads), on_device)
 
 
 class Training:
@@ -237,7 +237,7 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
     elif not launch.option_value(options, "--out"):
         folder = unused_folder(f"{case} {launch.option_value(options, '--variant')}".strip())
         options = ["--out", f"{os.path.relpath(folder)}/", *options]
-    planned = plan(case, options, ranks)
+    planned = plan(case, options, ranks, dry_run)
     if training is None:
         click.echo(shlex.join(planned.command))
         return

@@ -39,10 +39,11 @@ def mpi_library(program: str | Path) -> str | None:
     return _kind(_LIBRARIES, cached_output("ldd", str(program)))
 
 
-def _site_forbids_oversubscription() -> bool:
+def _site_forbids_oversubscription(mpirun: str) -> bool:
     """Checks Open MPI's settings. If they forbid it, --oversubscribe is an error even when the ranks fit."""
     settings = [f"{name}={value}" for name, value in os.environ.items() if "_MCA_" in name]
-    for path in ("/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
+    of_module = f"{Path(shutil.which(mpirun) or mpirun).resolve().parent.parent}/etc/openmpi-mca-params.conf"
+    for path in (of_module, "/etc/openmpi/openmpi-mca-params.conf", "~/.openmpi/mca-params.conf"):
         with contextlib.suppress(OSError):
             settings += Path(os.path.expanduser(path)).read_text(errors="replace").splitlines()
     return any(re.match(r"[^#]*(:nooversubscribe|no_oversubscribe *= *(1|true))", line.lower()) for line in settings)
@@ -69,12 +70,9 @@ class Launcher:
             return self._srun_options(bind, threads)
         if self.kind != OPENMPI:
             return []
-        in_command = " ".join(self.command[1:]).lower()
-        stated = " ".join([in_command, *(name.lower() for name in os.environ if "_MCA_" in name)])
+        stated = " ".join([*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]).lower()
         fits = ranks * threads <= cores()
-        options = []
-        if "oversubscribe" not in in_command and not _site_forbids_oversubscription():
-            options.append("--oversubscribe")  # ignore slots: a Slurm task with many cores counts as one
+        options = self.oversubscribe()
         if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
             binds = bind and fits and owns_cpuset()
             if binds and threads > 1:
@@ -83,6 +81,14 @@ class Launcher:
         if not fits and is_one_host() and "yield_when_idle" not in stated:
             options += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and spins
         return options
+
+    def oversubscribe(self) -> list[str]:
+        """Returns the option with which Open MPI ignores slots, where a Slurm task with many cores counts as one.
+
+        It is left out if the user or the site has decided.
+        """
+        is_stated = "oversubscribe" in " ".join(self.command[1:]).lower()
+        return [] if is_stated or _site_forbids_oversubscription(self.command[0]) else ["--oversubscribe"]
 
     def _srun_options(self, bind: bool, threads: int) -> list[str]:
         stated = " ".join(self.command)
@@ -112,10 +118,10 @@ def _candidates(program: str | Path) -> list[str]:
     return [*candidates, *names, SRUN]
 
 
-def find_launcher(program: str | Path, for_job: bool = False) -> Launcher:
+def find_launcher(program: str | Path, starts_now: bool = True) -> Launcher:
     """Returns the launcher for the MPI library of `program`. The environment variable MPIRUN overrides the choice.
 
-    It is srun if that library has no mpirun, but only within a Slurm job, or `for_job`, which means for a job script.
+    It is srun if that library has no mpirun. Outside a Slurm job, that needs starts_now=False: a job script or dry run.
     Raises Error if there is none, or if MPIRUN belongs to another library, which would start independent singletons.
     """
     library = mpi_library(program)
@@ -125,9 +131,9 @@ def find_launcher(program: str | Path, for_job: bool = False) -> Launcher:
         if not command or not shutil.which(command[0]):
             continue
         if Path(command[0]).name == SRUN:
-            if wanted or for_job or "SLURM_JOB_ID" in os.environ:  # elsewhere, each case would wait in the queue
+            if wanted or not starts_now or "SLURM_JOB_ID" in os.environ:  # elsewhere, each case would wait in the queue
                 return Launcher(command, SRUN)
-            raise Error("this MPI has no mpirun: run inside salloc or a job, or set MPIRUN=srun")
+            raise Error("this MPI has no mpirun: run inside salloc, or set MPIRUN=srun")
         kind = _kind(_BANNERS, cached_output(command[0], "--version"))
         if not library or not kind or kind == library:
             return Launcher(command, kind or library)

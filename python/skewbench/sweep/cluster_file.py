@@ -12,9 +12,9 @@ from pathlib import Path
 
 from skewbench import Error
 from skewbench.launch import launch
-from skewbench.launch.progress import say
+from skewbench.launch.progress import note, say
 from skewbench.names import unknown
-from skewbench.paths import BUILD, IN_CLONE, ROOT, WORK, find, lacks_cuda, relative
+from skewbench.paths import BUILD, IN_CLONE, WORK, build_advice, find, lacks_cuda, relative
 from skewbench.sweep import case_state, sweep_cases
 from skewbench.sweep.case import Case
 from skewbench.toml_file import read_toml, with_lower_keys
@@ -129,15 +129,20 @@ class Cluster:
         lines.append(f"cd {work} || exit")
         return "\n".join(lines) + "\n"
 
-    def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
-        """Returns the launcher with its options. In a shared job, slurm_job.sh binds the ranks instead."""
+    def find_launcher(self, program: Path) -> launch.Launcher:
+        """Returns the launcher with which a job starts `program`. Raises Error."""
         if not program.exists():  # a dry run: the build for these nodes will link the same MPI
             program = BUILD / "bin" / program.name
         words = self._auto_launcher(program) if self.launcher == "auto" else _words(self.launcher, "'launcher'")
         if not words:
             raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
-        threads = self.threads_per_rank
-        if Path(words[0]).name == "srun":
+        return launch.Launcher(words, launch.SRUN if Path(words[0]).name == "srun" else launch.mpi_library(program))
+
+    def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
+        """Returns the launcher with its options. In a shared job, slurm_job.sh binds the ranks instead."""
+        launcher = self.find_launcher(program)
+        words, threads = launcher.command, self.threads_per_rank
+        if launcher.kind == launch.SRUN:
             words.append(f"--ntasks={ranks}")
             if shares_job:  # without --overlap, the first step would hold all the job's memory and GPUs
                 return [*words, f"--ntasks-per-node={ranks}", "--overlap", "--cpu-bind=none"]
@@ -146,14 +151,12 @@ class Cluster:
                 words.append(f"--cpus-per-task={threads}")
             return words
 
-        library = launch.mpi_library(program)
         binding = "none" if shares_job else self.binding
         options = ["-np", str(ranks), "--bind-to", binding]
-        if library == launch.OPENMPI:  # allow more ranks than cores; the result records it
+        if launcher.kind == launch.OPENMPI:  # allow more ranks than cores; the result records it
             if binding != "none":
                 options[-1] += ":overload-allowed"
-            if "--oversubscribe" not in words:
-                options.append("--oversubscribe")
+            options += launcher.oversubscribe()
         if threads > 1 and binding == "core":
             options += ["--map-by", f"slot:PE={threads}"]
         return words + options
@@ -161,7 +164,7 @@ class Cluster:
     def _auto_launcher(self, program: Path) -> list[str]:
         """Returns the mpirun of the program's MPI library, or srun if it has none."""
         with contextlib.suppress(Error):  # it may be installed only on the compute nodes
-            found = launch.find_launcher(program, for_job=True)
+            found = launch.find_launcher(program, starts_now=False)
             needs_path = launch.mpi_library(program) and not self.modules  # the job's PATH may begin with another MPI
             if found.kind == launch.SRUN or needs_path:
                 return found.command
@@ -175,18 +178,17 @@ class Cluster:
             problem = "was built without CUDA, which the job needs; put nvcc on the PATH and"
         else:
             return
-        message = f"{relative(program)} {problem} {self._how_to_build(program)}"
+        build = program.parents[1]
+        march = self.march if build == self.build != BUILD else ""
+        message = f"{relative(program)} {problem} {build_advice(build, march)}"
         if not dry_run:
             raise Error(message)
         say(f"warning: {message}", sys.stderr)
 
-    def _how_to_build(self, program: Path) -> str:
-        build = program.parents[1]
-        if build == ROOT / "build":
-            return "run `make build`" if IN_CLONE else "install skewbench again"
-        folder = build.name if build.parent == ROOT else relative(build)
-        march = f" MARCH={self.march}" if build == self.build != BUILD else ""
-        return f"run `make build BUILD={shlex.quote(folder)}{march}`"
+    def note_missing_gpus(self) -> None:
+        """For a job that needs GPUs. It is no error, because some sites grant them with every node."""
+        if not self.reserves_gpus:
+            note("the job needs a GPU, but the cluster file has no 'gpus-per-rank'")
 
 
 def oversubscription_comment(launch_lines: list[str]) -> str:

@@ -224,7 +224,8 @@ class Runner:
             devices = visible.split(",") if visible else list(map(str, range(available)))
             own_devices = ",".join(devices[slot * ranks_per_job : (slot + 1) * ranks_per_job])
             program = ["env", f"CUDA_VISIBLE_DEVICES={own_devices}", *program]  # srun would overwrite an outer value
-        return launch.find_launcher(case.train_for_launcher(dry_run)).start(program, ranks, bind, threads)
+        launcher = launch.find_launcher(case.train_for_launcher(dry_run), starts_now=not dry_run)
+        return launcher.start(program, ranks, bind, threads)
 
     def _work(self, bars: Bars) -> None:
         next_check = 0.0

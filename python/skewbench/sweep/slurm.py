@@ -172,7 +172,7 @@ def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], s
     if shares_job:
         launcher += " $confine"
     *program, out, result = command  # slurm_job.sh expects the result file last
-    if cluster.threads_per_rank > 1:
+    if cluster.threads_per_rank > 1 and not case.on_device and "threads" not in case.options:
         program += ["--threads", str(cluster.threads_per_rank)]
     return f"{launcher} {shlex.join([*program, '--preflight', out, result])}"
 
@@ -273,6 +273,8 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
     on_cpus = sum(not case.on_device for case in due)
     if on_cpus and cluster.reserves_gpus:
         note(f"{_count(on_cpus, 'case')} with device=cpu will leave the reserved GPUs idle")
+    if on_cpus < len(due):
+        cluster.note_missing_gpus()
 
     files = JobFiles(due, folder / "slurm")
     arrays = _job_arrays(due, cluster, folder, sweep.ranks, files, dry_run)

@@ -215,6 +215,16 @@ class Choices(unittest.TestCase):
         self.assertEqual(options(ranks=2, threads=3), "--oversubscribe --bind-to none --mca mpi_yield_when_idle 1")
         self.assertEqual(options("--oversubscribe", "--bind-to", "socket", ranks=4), "")
 
+    def test_a_job_script_respects_a_module_that_forbids_oversubscription(self):
+        with (
+            tempfile.TemporaryDirectory() as prefix,
+            mock.patch.object(launch, "mpi_library", lambda _: launch.OPENMPI),
+        ):
+            cluster = Cluster(launcher=f"{prefix}/bin/mpirun")
+            self.assertIn("--oversubscribe", cluster.launch_prefix(TRAIN, 2))
+            write_file(Path(prefix, "etc/openmpi-mca-params.conf"), "rmaps_base_no_oversubscribe = 1\n")
+            self.assertNotIn("--oversubscribe", cluster.launch_prefix(TRAIN, 2))
+
     def test_srun_is_chosen_in_jobs_if_the_library_has_no_mpirun(self):
         def chosen(library, banner, **variables):
             outputs = {"ldd": f"{library} => /none/lib/{library} (0x0)", "mpirun": banner}

@@ -199,6 +199,8 @@ def test_a_program_of_other_sources_is_refused_and_names_no_commit(clone, call, 
     write_file(clone / "bench/train/algorithms/another.cc", "")
     assert "run `make build` first" in call("build/bin/skewbench", "train", fails=True)
     assert recorded_revision("b.h5") == "unknown"
+    call("make", "build/stamps/compile", "MPICXX=mpicxx.other", "MARCH=nocona")
+    assert "`make build MPICXX=mpicxx.other MARCH=nocona`" in call("build/bin/skewbench", "train", fails=True)
 
 
 @pytest.mark.parametrize("release, reason", [("11.8", "12.0 or later is needed"), ("12.4", "unsupported GNU version")])

@@ -38,7 +38,7 @@ GOSSIP = "--operations gossip,gossip:int8 --topologies ring --workers 4 --sizes 
 ARM_LIBRARIES = "libopenmpi-dev libhdf5-dev libdnnl-dev libfmt-dev libcli11-dev zlib1g-dev"
 SRUN = """#!/bin/bash
 while [[ $1 = -* ]]; do
-  case $1 in --ntasks) ranks=$2; shift ;; --ntasks=*) ranks=${1#*=} ;; -np) exit 1 ;; esac
+  case $1 in --ntasks | -n) ranks=$2; shift ;; --ntasks=*) ranks=${1#*=} ;; -np) exit 1 ;; esac
   shift
 done
 echo "${1##*/} on $ranks" >>srun.log
@@ -189,6 +189,8 @@ def test_a_cray_with_clang_builds_trains_benchmarks_and_submits(call, folder, mo
     for name in ("sbatch", "squeue", "scontrol"):
         write_file(folder / name, "#!/bin/sh\n[ $1 != --parsable ] || echo 7\n", executable=True)
     path = f"{folder}:{path}"
+    for words in ("train", "sweep run s.toml", "bench comm"):
+        assert re.search("^srun ", skewbench(f"{words} --dry-run"), re.M)
     skewbench("sweep submit s.toml --cluster cray.toml")
     skewbench(f"bench comm --cluster cray.toml {GOSSIP}")
     for script in folder.glob("results/**/*.sh"):

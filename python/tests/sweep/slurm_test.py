@@ -249,6 +249,13 @@ def test_only_a_dry_run_does_without_the_build_for_the_nodes(work):
     assert not (work.root / "build-znver3").exists()
 
 
+@pytest.mark.parametrize("option, threads", [("seed = 1", ["2"]), ('device = "cuda"', [])])
+def test_the_clusters_threads_go_only_to_cases_that_accept_them(work, option, threads):
+    work.write(f"[[grid]]\n{option}\n")
+    submit(work, "threads-per-rank = 2")
+    assert re.findall(r"--threads (\d+)", (work.results / "slurm/1.txt").read_text()) == threads
+
+
 def test_a_job_on_gpus_needs_cuda_in_the_build_for_the_nodes(work):
     work.write('[[grid]]\nskew = "iid"\n')
     for build in ("build", "build-v3"):
