@@ -38,7 +38,7 @@ class SpellingsAndDefaults(TrainTest):
 
     def test_other_conflicts_with_a_default_get_advice(self):
         for options, advice in [
-            ("--codec sign", "--algorithm .*choco"),
+            ("--codec sign", "--codec int8, or one of the algorithms .*choco"),
             ("--codec qsgd --algorithm choco", "estimate=contractive"),
             ("--topology none", "--algorithm no_communication"),
             ("--mean-route ring", "--algorithm all_reduce_sgd"),
