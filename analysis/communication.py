@@ -49,7 +49,7 @@ class Timing(typing.NamedTuple):
 
     @property
     def host_vectors(self) -> float:
-        """What the busiest host sends to others in a round, in float32 vectors."""
+        """The number of float32 vectors that the busiest host sends to others in a round."""
         return self.host_bytes / self.vector_bytes
 
 
