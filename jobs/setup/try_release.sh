@@ -4,7 +4,7 @@
 # Makes a bare Debian in a temporary folder (git, make, g++ and ca-certificates, nothing else), clones HEAD into it and runs
 # each `make TARGET` (default: run), as on a machine that has not seen the project. The TARGET `pip` instead follows
 # the guide to `pip install .`, and trains from another folder. Prints the last lines (all, after a failure)
-# and the time of each phase, exits with its exit status and leaves nothing behind. Root only.
+# and the time of each target, exits with its exit status and leaves nothing behind. Root only.
 #
 # The host's certificates, proxies and pip configuration are copied.
 # Environment: CI, as for make; MIRROR, a Debian mirror; TMPDIR, a folder with 3 GB free.
@@ -49,7 +49,7 @@ try() {
       while IFS= read -r line; do printf '%4d %s\n' $SECONDS "$line"; done >"$log"
     code=$?
     tail -n $([ $code = 0 ] && echo 40 || echo +1) "$log"
-    say "$target on $suite ended with $code after $SECONDS s: $(phases)"
+    say "$target on $suite ended with $code after $SECONDS s"
     [ $code = 0 ] || return $code
   done
 }
@@ -73,16 +73,9 @@ skewbench bench comm --quick
 END
 }
 
-# Prints the seconds of each phase, from the log's timestamps.
-phases() {
-  awk '$2 ~ /^(HEADERS|CXX|LINK)$/ {if (!steps++) ready = $1; built = $1} /[0-9]\] finished/ && !row {row = $1}
-    END {printf "set-up %d s, build %d s, the rest %d s%s", ready, built - ready, $1 - built, row ? "; first row after " row " s" : ""}' \
-    "$log"
-}
-
 first="" system=$(mktemp -d) && log=$system/log && chmod 755 "$system" || exit 1  # system users must be able to read /
 export suite targets root system log
-export -f try commands phases say stop
+export -f try commands say stop
 set -m  # a separate process group, so that only this script gets Ctrl-C
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
