@@ -67,7 +67,7 @@ def summary(grid: Grid) -> list[str]:
         found.insert(0, f"{listed(diverged)} diverged. This summary leaves out every setting with a diverged seed.")
     if grid.has_accuracy:
         found.append(_cost_of_skew(grid, [result for result in results if result.workers == hardest.workers], compared))
-        found.append(_cost_of_workers([result for result in results if result.skew == hardest.skew]))
+        found.append(_cost_of_workers(grid, [result for result in results if result.skew == hardest.skew]))
     return [text for text in found if text]
 
 
@@ -241,10 +241,11 @@ def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result]) -> s
         sentences.append(f"{_subject(robust, 'lose')} less than {SMALL_LOSS:g} points.")
     elif len(names) > 1:
         sentences.append(f"{names[0]} loses the least: {losses[names[0]]:.1f} points.")
-    return f"From {weakest} to {hardest[0].skew}, {' '.join(sentences)}"
+    workers = f" with {hardest[0].workers} workers" if "workers" in grid.varied else ""
+    return f"From {weakest} to {hardest[0].skew}{workers}, {' '.join(sentences)}"
 
 
-def _cost_of_workers(results: list[Result]) -> str:
+def _cost_of_workers(grid: Grid, results: list[Result]) -> str:
     """Describes the method whose accuracy changes most from its fewest to its most workers."""
     series = defaultdict(list)
     for result in sorted(results, key=lambda result: result.workers):
@@ -253,7 +254,9 @@ def _cost_of_workers(results: list[Result]) -> str:
     if not pairs:
         return ""
     few, many = max(pairs, key=lambda pair: abs(pair[0].mean - pair[1].mean))
-    text = f"From {few.workers} to {many.workers} workers, {few.method} goes from {few.mean:.1f} to {many.mean:.1f} %."
+    skew = f" at {few.skew}" if len(grid.skews) > 1 else ""
+    change = f"{few.method} goes from {few.mean:.1f} to {many.mean:.1f} %"
+    text = f"From {few.workers} to {many.workers} workers{skew}, {change}."
     return f"{text} That may be chance." if _may_be_chance(few, many) else text
 
 

@@ -60,6 +60,12 @@ def test_methods_are_compared_at_equal_workers(runs):
         "On IID data with 32 workers, RelaySGD has the highest accuracy: 80.0 %. D-PSGD has 30.0 %.",
         "From 4 to 32 workers, D-PSGD goes from 90.0 to 30.0 %.",
     ]
+    write(runs, "d_psgd", 0.8, workers="4", skew="label:100")
+    write(runs, "d_psgd", 0.2, workers="32", skew="label:100")
+    assert answer.summary(runs.grid())[1:] == [
+        "From iid to label:100 with 32 workers, D-PSGD loses 10.0 points.",
+        "From 4 to 32 workers at label:100, D-PSGD goes from 80.0 to 20.0 %.",
+    ]
 
 
 def test_diverged_missing_and_nan_runs_never_lead(runs):
