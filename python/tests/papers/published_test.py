@@ -211,7 +211,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
         ("relaysum-figure2", 300),
         ("relaysum-appendix-quadratics", 26),
         ("relaysum-table2", 156),
-        ("quagmire-norms", 96 + 4 + 1 + 8),
+        ("quagmire-norms", 96 + 4 + 1 + 8 + 2),
         ("quagmire-models", 192),
         ("qgm-cifar10", 2 * 54 * 3),
         ("scadles-figure6", 96),
