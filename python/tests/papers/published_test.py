@@ -144,7 +144,13 @@ def test_a_table_makes_the_cases_that_fill_it():
 
 def test_variants_follow_their_table_and_are_not_inherited():
     names = [file.name for file in published.sweep_files("quagmire-norms")]
-    assert names[:3] == ["quagmire-norms", "quagmire-more-seeds", "quagmire-two-workers"]
+    assert names == [
+        "quagmire-norms",
+        "quagmire-more-seeds",
+        "quagmire-two-workers",
+        "quagmire-script-values",
+        "quagmire-gaia-threshold",
+    ]
     assert [file.name for file in published.sweep_files("quagmire-models")] == ["quagmire-models"]
 
 
