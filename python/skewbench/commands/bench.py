@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from skewbench import paths
+from skewbench import __version__, paths
 from skewbench.bench import comm, comm_results, compare_comm, compute
 from skewbench.bench.target import Target
 from skewbench.commands.shared import POSITIVE, Group, ProgramCommand
@@ -34,6 +34,7 @@ def benchmark(function: Callable[..., int]) -> Callable[..., None]:
 
     @click.option("--cluster", metavar="FILE", help="Submit to Slurm; see jobs/clusters/cpu.toml.")
     @click.option("--dry-run", is_flag=True, help="Print the commands without running them.")
+    @click.version_option(__version__, message="skewbench %(version)s", hidden=True)  # or a job would print it
     @functools.wraps(function)
     def with_target(cluster: str | None, dry_run: bool, **options: object) -> None:
         name = click.get_current_context().command.name

@@ -217,6 +217,11 @@ def test_a_job_needs_cuda_in_its_build_but_no_gpu_here(submit, tmp_path, words):
     assert (tmp_path / "submitted").exists()
 
 
+def test_the_version_needs_no_job(submit, cli, tmp_path):
+    assert submit("comm --version").stdout == cli("--version").stdout
+    assert not (tmp_path / "submitted").exists()
+
+
 def test_bench_gpu_uses_the_clusters_launcher_and_lists_without_a_job(submit, tmp_path):
     write_file(tmp_path / "gpu.toml", 'time = "9"\nlauncher = "srun --mpi=pmix"\nmarch = "v3"\n')
     assert re.search(r"^srun --mpi=pmix .*--overcommit -n 2 ", submit("gpu --phases comm --list").stdout, re.M)
