@@ -7,6 +7,7 @@ import h5py
 
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch
+from skewbench.sweep.driver import unwrapped
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, is_evaluation
 
 WITHOUT_THREADS = """int PMPI_Init_thread(int*, char***, int, int*);
@@ -102,7 +103,7 @@ class Start(RunTest):
         )
         process = self.start(options, 3, out, train)
         output, _ = process.communicate(timeout=SECONDS)
-        return process.returncode, output, out
+        return process.returncode, unwrapped(output), out
 
     def test_another_instruction_set_is_recorded_and_fails_the_preflight(self):
         if os.uname().machine != "x86_64":
