@@ -224,6 +224,11 @@ std::vector<int64_t> shard_order(const std::string& name, int workers, uint64_t 
   return order;
 }
 
+bool sorts_workers_by_label(const std::string& spec) {
+  const std::string name = spec.substr(0, spec.find(':'));
+  return name == "label" || name == "label-mod" || name == "classes" || name == "dirichlet-published";
+}
+
 Partition assign_shards(Partition shards, std::span<const int64_t> order) {
   Partition assigned;
   for (const int64_t shard : order) assigned.push_back(std::move(shards[static_cast<std::size_t>(shard)]));

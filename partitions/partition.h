@@ -33,6 +33,11 @@ Partition make_partition(const std::string& spec, std::span<const int32_t> label
 /// is a uniform permutation that depends only on `workers` and `seed`. Throws for other values.
 std::vector<int64_t> shard_order(const std::string& name, int workers, uint64_t seed);
 
+/// Returns whether a worker's number decides or correlates with its classes under a --skew value. Neighbours in a
+/// topology are then more or less alike than two random workers, unless the shard order is random.
+/// It looks only at the name, and never throws.
+bool sorts_workers_by_label(const std::string& spec);
+
 /// Returns the partition in which worker w holds shards[order[w]]. `order` must be a permutation of the shards.
 Partition assign_shards(Partition shards, std::span<const int64_t> order);
 
