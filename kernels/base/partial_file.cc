@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 
 #include "kernels/base/error.h"
 #include "kernels/base/liveness.h"
@@ -68,6 +69,21 @@ PartialFile::PartialFile(const std::string& folder)
 PartialFile::~PartialFile() {
   std::error_code ignored;
   fs::remove(path_, ignored);
+}
+
+bool write_new_file(const std::string& path, const std::string& content) {
+  const PartialFile partial(fs::absolute(path).parent_path());
+  std::ofstream file(partial.path(), std::ios::binary);
+  file << content;
+  file.close();
+  REQUIRE(file.good(), "{} cannot be written: {}", path, std::strerror(errno));
+  try {
+    rename_without_overwriting(partial.path(), path);
+  } catch (const Error&) {
+    if (std::error_code ignored; fs::exists(fs::symlink_status(path, ignored))) return false;
+    throw;
+  }
+  return true;
 }
 
 }  // namespace skewbench

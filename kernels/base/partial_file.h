@@ -31,4 +31,7 @@ class PartialFile {
   std::jthread heartbeat_;
 };
 
+/// Writes a new file through a PartialFile. Returns false if `path` exists. Throws if it cannot be written.
+[[nodiscard]] bool write_new_file(const std::string& path, const std::string& content);
+
 }  // namespace skewbench
