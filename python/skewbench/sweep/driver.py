@@ -66,6 +66,11 @@ def option_names() -> set[str]:
     return {entry[1] for entry in entries if entry[0] == "option"}
 
 
+def table_values() -> dict[str, str]:
+    """Returns {option: its value in the option table}, which is what a case string means by omitting it."""
+    return dict(re.findall(r"^option\t(\S+)\t.* \(default: (\S+)\)$", _query("--list"), re.MULTILINE))
+
+
 def parameter_defaults() -> dict[str, dict[str, str]]:
     """Returns {algorithm, codec or dataset: {parameter: default}}, such as {"gaia": {"threshold": "0.2"}}."""
     defaults: dict[str, dict[str, str]] = collections.defaultdict(dict)

@@ -52,6 +52,7 @@ def cases_of(file: SweepFile, choices: Iterable[dict]) -> list[Case]:
 def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
     """Stores in the file the driver's defaults for the cases {learning-rate key: choice}."""
     parameters = driver.parameter_defaults()
+    file.table_values = driver.table_values()
     for key, case in zip(choices, cases_of(file, choices.values())):
         not_defaults = {*case.options, *KEEP_THE_RATE, "lr"}
         if "task" in case.options:  # its file becomes the model
@@ -67,14 +68,15 @@ def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
         if dataset and not dataset.startswith("file:"):  # the stated options cover a file's checksum
             defaults[DATA_CHECKSUM] = checksum
         file.current_defaults[key] = defaults
+        file.current_configs[key] = case.config
 
 
 def check_defaults(file: SweepFile) -> None:
     """Makes the file discard the learning rates that were tuned with other defaults of the driver."""
-    choices = file.rate_keys()
-    tuned = {key: choices[key] for key in file.tuned()}
-    if tuned:
-        ask_defaults(file, tuned)
+    keys = {rate.key for rate in file.recorded_rates()}
+    recorded = {key: choice for key, choice in file.rate_keys().items() if key in keys}
+    if recorded:
+        ask_defaults(file, recorded)
 
 
 def check_tasks(file: SweepFile, build: bool = True) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from skewbench import Error, paths, user_sources
 from skewbench.file_names import LAUNCH
 from skewbench.names import unknown
-from skewbench.option_values import KEEP_THE_RATE
+from skewbench.option_values import KEEP_THE_RATE, same_value
 from skewbench.report import findings
 from skewbench.sweep import rates_file
 from skewbench.toml_file import as_list, combinations, read_toml, reject_control_characters, with_lower_keys
@@ -54,9 +54,11 @@ class SweepFile:
         content = with_lower_keys(content)
         self.content = content
         self.rates_path = rates_path
-        # expansion.check_tasks() asks the driver for these two, by the keys of the rates.
+        # expansion.check_tasks() asks the driver for these, by the keys of the rates.
+        self.current_configs: dict[str, dict[str, str]] = {}  # all options of the case, in their normal form
         self.current_defaults: dict[str, dict[str, str]] = {}  # the values of all that the case leaves unstated
         self.current_tasks: dict[str, str] = {}  # the checksum of the user's task, or "" if it cannot be built
+        self.table_values: dict[str, str] = {}  # by option
         self.path = path or content.get("name", "the sweep")
         reject_control_characters(content, self.path)  # it need not come from a file
         _check_structure(content, self.path)
@@ -176,17 +178,14 @@ class SweepFile:
         """Returns a phrase for each difference between a choice and the case that a learning rate was tuned for."""
         if not rate.trials:
             return ["the rates file does not name its case"]
-        case_changes = rates_file.differences(self._options_in_key(choice) | rate.case, self._tuned_case(choice))
         trial_changes = rates_file.differences(rate.trials, self._trials())
-        phrases = {name: f"in the trials {phrase}" for name, phrase in trial_changes.items()} | case_changes
+        phrases = {name: f"in the trials {phrase}" for name, phrase in trial_changes.items()}
+        phrases |= self._option_changes(rate, choice)
         current = self.current_defaults.get(rate.key, {})
         if current and not rate.defaults:
             phrases["defaults"] = "the rates file does not name the driver's defaults"
-        for name, phrase in rates_file.differences(rate.defaults, current).items():
-            if name == DATA_CHECKSUM and current:
-                phrases.setdefault("dataset", "the dataset's files have changed")
-            elif name in rate.defaults and name in current:  # or else it is stated, or the driver has gained it since
-                phrases[name] = f"the driver's default of {phrase}"
+        if current and rate.defaults.get(DATA_CHECKSUM) != current.get(DATA_CHECKSUM):
+            phrases.setdefault("dataset", "the dataset's files have changed")
         changes = [phrase for name, phrase in phrases.items() if name not in self.borrowed]
         if changes or not rate.sources:
             return changes
@@ -197,6 +196,24 @@ class SweepFile:
         if tasks and rate.key in self.current_tasks and self.current_tasks[rate.key] not in tasks:
             edited.append(user_sources.TASK)
         return [f"{name} has changed" for name in edited]
+
+    def _option_changes(self, rate: rates_file.Rate, choice: dict) -> dict[str, str]:
+        """Returns {option or parameter: a phrase} for those with another value, whether it is stated or a default."""
+        stated_then, stated = self._options_in_key(choice) | rate.case, self._tuned_case(choice)
+        if not rate.defaults:
+            return rates_file.differences(stated_then, stated)
+        # An option that the entry does not name is newer than the entry, and had the table's value.
+        then = self.table_values | rate.defaults | stated_then
+        defaults = self.current_defaults.get(rate.key, {})
+        config = self.current_configs.get(rate.key, {})
+        phrases = {}
+        for name in stated_then | stated | defaults:
+            now = (defaults | stated if name in stated_then else defaults | stated | config).get(name)
+            is_known = name in then or name in ("task", "data")  # these have no value in the table
+            if is_known and name != DATA_CHECKSUM and not same_value(then.get(name), now):
+                whose = "" if name in stated_then | stated else "the driver's default of "
+                phrases[name] = f"{whose}{name} was {then.get(name, 'not set')} and is {now or 'not set'}"
+        return phrases
 
     def _check_tune(self) -> None:
         rates = self.rates

@@ -91,10 +91,10 @@ def test_only_the_file_of_a_published_split_counts_as_that_split():
 @pytest.mark.parametrize(
     "edit, overrides, named",
     [
-        ({"defaults": {"optimizer": "adam"}}, [], "optimizer was not set and is adam"),
+        ({"defaults": {"optimizer": "adam"}}, [], "optimizer was sgd and is adam"),
         ({}, ["skew=label:50"], "skew was iid and is label:50"),
         ({"tune": TUNED["tune"] | {"seed": 8}}, [], "in the trials seed was 9 and is 8"),
-        ({"tune": TUNED["tune"] | {"borrow": ["epochs"]}}, ["epochs=1", "batch=8"], r"\(batch was not set and is 8\)"),
+        ({"tune": TUNED["tune"] | {"borrow": ["epochs"]}}, ["epochs=1", "batch=8"], r"\(batch was 32 and is 8\)"),
     ],
 )
 def test_a_learning_rate_of_another_case_is_refused(half_tuned, edit, overrides, named):
@@ -166,6 +166,30 @@ def test_a_learning_rate_ends_with_a_change_of_the_drivers_defaults(tmp_path, al
     file.rates_path.write_text(re.sub(rf" {name}=[\w.]+", f" {name}=7", file.rates_path.read_text()))
     with pytest.raises(Error, match=f"the driver's default of {name} was 7 and is"):
         expand(sweep_file.SweepFile(content, file.rates_path))
+
+
+@pytest.mark.parametrize("is_recorded", [True, False])
+@pytest.mark.parametrize(
+    "stated, change",
+    [
+        ({"device": "cpu", "workers": 16, "eval-own": False}, ""),
+        ({"workers": 8}, "workers was 16 and is 8"),
+        ({"topology": "social_network"}, "default of workers was 16 and is 32"),  # a rule chooses the size of the graph
+    ],
+)
+def test_a_learning_rate_depends_on_values_and_not_on_who_chose_them(half_tuned, is_recorded, stated, change):
+    if not is_recorded:  # as if the driver had gained the option since
+        half_tuned.rates_path.write_text(half_tuned.rates_path.read_text().replace(" workers=16", ""))
+    file = sweep_file.SweepFile(TUNED | {"defaults": stated}, half_tuned.rates_path)
+    check_tasks(file)
+    assert file.tuned() == ({} if change else {"skew=iid": 0.2})
+    assert not change or change in file.why_untuned("skew=iid")
+
+
+def test_stating_the_value_of_a_learning_rate_needs_no_driver(half_tuned):
+    file = sweep_file.SweepFile(TUNED | {"defaults": {"batch": 32, "gained-since": "off"}}, half_tuned.rates_path)
+    assert file.tuned() == {"skew=iid": 0.2}
+    assert file.with_overrides(["batch=8"]).tuned() == {}
 
 
 def test_the_committed_learning_rates_have_the_drivers_defaults():
