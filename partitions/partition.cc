@@ -226,7 +226,7 @@ std::vector<int64_t> shard_order(const std::string& name, int workers, uint64_t 
 
 bool sorts_workers_by_label(const std::string& spec) {
   const std::string name = spec.substr(0, spec.find(':'));
-  return name == "label" || name == "label-mod" || name == "classes" || name == "dirichlet-published";
+  return name == "label" || name == "label-mod" || name == "classes";
 }
 
 Partition assign_shards(Partition shards, std::span<const int64_t> order) {

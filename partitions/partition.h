@@ -35,7 +35,7 @@ std::vector<int64_t> shard_order(const std::string& name, int workers, uint64_t 
 
 /// Returns whether a worker's number decides or correlates with its classes under a --skew value. Neighbours in a
 /// topology are then more or less alike than two random workers, unless the shard order is random.
-/// It looks only at the name, and never throws.
+/// It is false for dirichlet-published, whose order belongs to the published rule. It never throws.
 bool sorts_workers_by_label(const std::string& spec);
 
 /// Returns the partition in which worker w holds shards[order[w]]. `order` must be a permutation of the shards.
