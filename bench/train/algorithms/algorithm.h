@@ -24,7 +24,8 @@ class Algorithm {
   virtual ~Algorithm() = default;
   /// One step of every local worker: ctx.x(i) at step t -> ctx.x(i) at step t + 1.
   virtual void step() = 0;
-  /// For algorithms that average periodically: the steps since the last average. A run that ends between two warns.
+  /// For algorithms that average periodically: the steps since the last average. They must also average if
+  /// ctx.ends_last_round(), and set AlgorithmEntry::ends_round.
   virtual int64_t steps_since_average() const { return 0; }
   /// The element count of the largest all-reduce. The result reports the algorithm that is simulated for it.
   virtual int64_t all_reduce_length(int64_t model_length) const { return model_length; }
@@ -49,6 +50,11 @@ void no_edges(const topology::Topology&);  ///< the topology `none`, which all o
 
 /// The parameter of gossip algorithms that allow local steps. The round of gossip follows the last step of each period.
 inline Parameter gossip_period() { return {"every", "1", "1 ..", "steps between two rounds of gossip"}; }
+
+/// AlgorithmEntry::ends_round for rounds of as many steps as the parameter `every` says.
+inline bool is_multiple_of_every(const Parameters& parameters, int64_t steps) {
+  return steps % parameters.count("every") == 0;
+}
 
 /// The effect of --codec on an algorithm's messages.
 enum class Codecs {
@@ -106,7 +112,9 @@ struct AlgorithmEntry {
   bool uses_all_reduce = false;          ///< uses all-reduce throughout the run, so --all-reduce is allowed
   bool sends_samples = false;            ///< sends samples or activations, so quadratics and --task are rejected
   const char* shares_samples = nullptr;  ///< a parameter that makes it send samples unless it is 0
-  /// If set, a run warns unless the mixing matrix is symmetric with all eigenvalues above the result.
+  /// For algorithms with rounds: returns whether one is known to end after that many steps. Enables --last-round.
+  bool (*ends_round)(const Parameters&, int64_t steps) = nullptr;
+  /// If set, the default mixing matrix is symmetric with all eigenvalues above the result. Any other gets a warning.
   double (*eigenvalues_above)(const Parameters&) = nullptr;
   Codecs codecs = Codecs::none;
   TunableParameter tunable{};  ///< if set, another algorithm can wrap this one with its parameter `over`

@@ -34,7 +34,7 @@ struct Choco : Algorithm {
   topology::MixingMatrix weights = ctx.exchange().topology().mixing(0), own;
   const int64_t every = ctx.parameters().count("every");
 
-  int64_t steps_since_average() const override { return (ctx.step() + 1) % every; }
+  int64_t steps_since_average() const override { return ctx.steps_into_round(every); }
 
   void gossip() {
     const double step = ctx.parameters().number("step");
@@ -72,6 +72,7 @@ const Registered<Choco> choco{
                      "order of the authors' code, or of the paper (as recalled)"},
                     {"hats", "zero", "zero | initial", "initial value of the estimates"},
                     gossip_period()},
+     .ends_round = is_multiple_of_every,
      .codecs = Codecs::differences}};
 
 }  // namespace skewbench::train

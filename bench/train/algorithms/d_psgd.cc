@@ -18,7 +18,7 @@ struct DPsgd : Algorithm {
   Vectors<T> half = ctx.vectors("half_step", Keep::scratch);
   const int64_t every = ctx.parameters().count("every");
 
-  int64_t steps_since_average() const override { return (ctx.step() + 1) % every; }
+  int64_t steps_since_average() const override { return ctx.steps_into_round(every); }
 
   void step() override {
     if (steps_since_average() > 0) {
@@ -47,6 +47,7 @@ const Registered<DPsgd> d_psgd{{.name = "d_psgd",
                                 .before_mixing = "half_step",
                                 .tolerates_message_loss = true,
                                 .tolerates_absence = true,
+                                .ends_round = is_multiple_of_every,
                                 .codecs = Codecs::rounded_differences}};
 
 }  // namespace skewbench::train

@@ -38,6 +38,7 @@ const Registered<DiLoCo> diloco{
      .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true,
+     .ends_round = ends_local_round,
      .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -73,6 +73,7 @@ const Registered<FedAvg> fedavg{
      .tolerates_absence = true,
      .has_own_weights = true,
      .uses_all_reduce = true,
+     .ends_round = ends_local_round,
      .codecs = Codecs::low_precision,
      .tunable = {"every", {"5", "10", "20", "50", "200", "500", "1000"}}}};  // SkewScout's list, from memory
 

@@ -24,7 +24,7 @@ struct LocalRelaySgd : Algorithm {
   Vectors<T> start = ctx.vectors("start"), own = ctx.vectors("own", Keep::scratch);
   const int64_t every = ctx.parameters().count("every");
 
-  int64_t steps_since_average() const override { return (ctx.step() + 1) % every; }
+  int64_t steps_since_average() const override { return ctx.steps_into_round(every); }
 
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
@@ -50,6 +50,7 @@ const Registered<LocalRelaySgd> local_relaysgd{
                     {"outer_rate", "1", "(0, 10]", "factor for the change of a round; it makes up for the delays"}},
      .rejects = {{"running-stats=mixed", "it relays only the parameters"}},
      .has_own_weights = true,
+     .ends_round = is_multiple_of_every,
      .codecs = Codecs::differences}};
 
 }  // namespace skewbench::train

@@ -1,5 +1,5 @@
 // Rounds of local training between two all-reduces. Moments are never averaged,
-// and momentum=reset clears them after each round.
+// and momentum=reset clears them after each round. With --last-round average, the run's last step cuts its round short.
 //
 // With every=K a round has K steps, and all workers have the same weight p_i = 1/n.
 // With epochs=E a round is that of McMahan et al.: every worker makes E passes over its own shard,
@@ -38,6 +38,11 @@ inline std::vector<Parameter> round_parameters(const char* every, std::vector<Pa
        {"last", "auto", "auto | drop | merge",
         "short last batches, which occur only with epochs; auto merges a single sample if the model fails on it"}});
   return own;
+}
+
+/// AlgorithmEntry::ends_round for those parameters. The length of a round by epochs depends on the data.
+inline bool ends_local_round(const Parameters& parameters, int64_t steps) {
+  return parameters.count("epochs") == 0 && is_multiple_of_every(parameters, steps);
 }
 
 /// The base of federated algorithms. It runs the local steps, and a subclass aggregates the results.
@@ -99,7 +104,7 @@ class LocalRounds : public Algorithm {
       for_each_member([&](int i) { train_by_epochs(i); });
     else
       for_each_member([&](int i) { train_one_batch(i); }, /*in_parallel=*/true);
-    since_average_ = ctx.step() + 1 == round_.end ? 0 : since_average_ + 1;
+    since_average_ = ctx.step() + 1 == round_.end || ctx.ends_last_round() ? 0 : since_average_ + 1;
     if (since_average_ > 0 || round_.members.empty()) return;
     const T* model = end_round();
     if (start_) ctx.copy(model, start_, ctx.exchanged());

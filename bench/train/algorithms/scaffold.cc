@@ -70,6 +70,7 @@ const Registered<Scaffold> scaffold{
                                             "correct before the optimiser, or after it like NIID-Bench"}}),
      .tolerates_absence = true,
      .has_own_weights = true,
-     .uses_all_reduce = true}};
+     .uses_all_reduce = true,
+     .ends_round = ends_local_round}};
 
 }  // namespace skewbench::train

@@ -28,7 +28,7 @@ struct Sgp : Algorithm {
 
   double* w(int i) { return ctx.state().template worker<double>(w_handle, i).data(); }
 
-  int64_t steps_since_average() const override { return (ctx.step() + 1) % every; }
+  int64_t steps_since_average() const override { return ctx.steps_into_round(every); }
 
   void step() override {
     if (steps_since_average() == 0)
@@ -76,6 +76,7 @@ const Registered<Sgp> sgp{
                     gossip_period()},
      .tolerates_message_loss = true,
      .has_own_weights = true,
+     .ends_round = is_multiple_of_every,
      .codecs = Codecs::low_precision}};
 
 }  // namespace skewbench::train

@@ -265,6 +265,10 @@ const Registered<SkewScout> skewscout{
                     {"bound", "0.05", "[0, inf)", "climb: tolerated accuracy loss, as a fraction"},
                     {"loss_weight", "50", "[0, inf)", "climb: weight of the accuracy loss above the bound"},
                     {"bytes_weight", "1", "[0, inf)", "climb: weight of the bytes sent, measured in whole models"}},
-     .has_own_weights = true}};
+     .has_own_weights = true,
+     // The controller changes the length of the rounds.
+     .ends_round = [](const Parameters& parameters, int64_t) {
+       return !find_algorithm(parameters.word("over")).entry.ends_round;
+     }}};
 
 }  // namespace skewbench::train

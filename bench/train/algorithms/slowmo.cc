@@ -11,12 +11,18 @@
 
 namespace skewbench::train {
 
+namespace {
+
+bool slow_step_follows(const Parameters& parameters, int64_t steps) {
+  return is_multiple_of_every(parameters, parameters.word("fires") == "first" ? steps - 1 : steps);
+}
+
+}  // namespace
+
 template <class T>
 struct SlowMo : Algorithm {
   explicit SlowMo(Context<T>& c) : ctx(c) { ctx.copy(ctx.initial(), slow_model); }
   Context<T>& ctx;
-  const int64_t every = ctx.parameters().count("every"),
-                fires_at = ctx.parameters().word("fires") == "first" ? 0 : every - 1;
   LocalStep<T> local{ctx};
   GossipAverage<T> gossip{ctx};
   AllReduceMean<T> mean{ctx};
@@ -30,7 +36,7 @@ struct SlowMo : Algorithm {
     ++since_average;
     gossip.average([&](int i) { local.take(i, half(i)); }, {{half, ctx.x}});
     // Nothing moves at a learning rate of 0, and we divide by it.
-    if (ctx.step() % every != fires_at || ctx.lr() == 0) return;
+    if (!(slow_step_follows(ctx.parameters(), ctx.step() + 1) || ctx.ends_last_round()) || ctx.lr() == 0) return;
     since_average = 0;
     using Times = typename Context<T>::Times;
     T* moved = ctx.gradient();
@@ -59,6 +65,7 @@ const Registered<SlowMo> slowmo{
                     {"slow_rate", "1", "(0, 10]", "slow step size, as a multiple of the learning rate"},
                     {"fires", "first", "first | last",
                      "take the slow step after the first or the last step of each period"}},
-     .uses_all_reduce = true}};
+     .uses_all_reduce = true,
+     .ends_round = slow_step_follows}};
 
 }  // namespace skewbench::train

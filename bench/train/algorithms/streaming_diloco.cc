@@ -5,6 +5,7 @@
 //   z_p = z_p - outer_rate (d + outer_momentum m_p)
 //   x_ip = (1 - alpha) z_p + alpha x_ip
 // alpha = 0 discards what the fragment has learnt during the delay.
+// With --last-round average, all fragments are due after the run's last step, without delay and with alpha = 0.
 // With one fragment, no delay and alpha = 0 it is bit-identical to diloco.
 //
 // Douillard et al., "Streaming DiLoCo with overlapping communication", 2025, as in pytorch/torchft,
@@ -45,21 +46,32 @@ struct StreamingDiLoCo : Algorithm {
 
   int64_t all_reduce_length(int64_t model_length) const override { return model_length / parts; }
   int64_t steps_since_average() const override {
+    if (ctx.ends_last_round()) return 0;
     const int64_t done = ctx.step() + 1;
     return parts == 1 || done < gap ? done % gap : 0;  // with several fragments, no step is a better end than another
   }
 
   std::string closing_warning() override {
     const int64_t averaged = (ctx.step() + 1) / gap;
-    if (averaged == 0 || averaged >= parts) return "";  // the driver warns of a run without any average
+    if (ctx.ends_last_round() || averaged == 0 || averaged >= parts)
+      return "";  // the driver warns of a run without any average
     return fmt::format("the run ends when only {} of {} fragments have been averaged", averaged, parts);
   }
 
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
+    if (ctx.ends_last_round()) return average_all_fragments();
     const int64_t done = ctx.step() + 1, fragment = ctx.step() / gap % parts;
     if ((done + delay) % gap == 0) send(fragment);
-    if (done % gap == 0) merge(fragment);
+    if (done % gap == 0) merge(fragment, alpha);
+  }
+
+  void average_all_fragments() {
+    ctx.clock().await_collective();  // a fragment may be under way
+    for (int64_t p = 0; p < parts; ++p) {
+      send(p);
+      merge(p, /*kept=*/0);
+    }
   }
 
   void send(int64_t p) {
@@ -70,7 +82,7 @@ struct StreamingDiLoCo : Algorithm {
     ctx.copy(result, mean + begin, fragment_begin(p + 1) - begin);
   }
 
-  void merge(int64_t p) {
+  void merge(int64_t p, double kept) {
     const int64_t begin = fragment_begin(p), end = fragment_begin(p + 1),
                   statistics = std::min(end, ctx.layout().statistics_begin());
     ctx.clock().await_collective();
@@ -80,10 +92,10 @@ struct StreamingDiLoCo : Algorithm {
     ctx.combine_range({{1, d}, {beta, momentum}}, momentum, begin, statistics);
     ctx.combine_range({{-outer_lr, d}, {-outer_lr * beta, momentum}, {1, outer}}, outer, begin, statistics);
     ctx.for_each_worker([&](int i) {
-      if (alpha == 0)
+      if (kept == 0)
         ctx.copy(outer + begin, ctx.x(i) + begin, end - begin);
       else
-        ctx.combine_range({{1 - alpha, outer}, {alpha, ctx.x(i)}}, ctx.x(i), begin, end);
+        ctx.combine_range({{1 - kept, outer}, {kept, ctx.x(i)}}, ctx.x(i), begin, end);
     });
   }
 
@@ -111,6 +123,10 @@ const Registered<StreamingDiLoCo> streaming_diloco{
                     {"outer_rate", "0.7", "(0, 10]", "learning rate of the outer step"},
                     {"outer_momentum", "0.9", "[0, 1)", "Nesterov momentum of the outer step"}},
      .has_own_weights = true,
-     .uses_all_reduce = true}};
+     .uses_all_reduce = true,
+     .ends_round = [](const Parameters& parameters, int64_t steps) {
+       const bool makes_models_equal = parameters.count("fragments") == 1 && parameters.number("alpha") == 0;
+       return makes_models_equal && is_multiple_of_every(parameters, steps);
+     }}};
 
 }  // namespace skewbench::train

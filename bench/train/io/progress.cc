@@ -110,6 +110,8 @@ std::string quoted_for_shell(const std::string& word) {
 
 bool has_accuracy(const EvaluationRow& row) { return !std::isnan(row.accuracy_of_average); }
 
+bool is_sample_of_workers(const EvaluationRow& row) { return row.loss.size() < row.payload_bytes.size(); }
+
 /// One line of the table. The three scores are accuracies, or losses for a task without classes.
 struct TableLine {
   std::string done, position, mean, worst, averaged, consensus, sent, time;
@@ -122,8 +124,11 @@ struct TableLine {
 std::string table_header(const EvaluationRow& row, bool counts_steps) {
   const TableLine titles{"done", counts_steps ? "step" : "epoch", "mean", "worst", "averaged", "consensus", "sent",
                          "time"};
-  return fmt::format("\n{} (mean over workers, worst worker, averaged model):\n{}",
-                     has_accuracy(row) ? "Accuracy in %" : "Loss", titles.text());
+  const std::string workers = is_sample_of_workers(row) ? fmt::format("mean and worst of {} of {} workers",
+                                                                      row.loss.size(), row.payload_bytes.size())
+                                                        : "mean over workers, worst worker";
+  return fmt::format("\n{} ({}, averaged model):\n{}", has_accuracy(row) ? "Accuracy in %" : "Loss", workers,
+                     titles.text());
 }
 
 void fill_scores(const EvaluationRow& row, TableLine& line) {
@@ -255,6 +260,7 @@ void Progress::result(const EvaluationRow& last) {
   std::string outcome = fmt::format("loss {:.4g}", worker_mean(last.loss));
   if (has_accuracy(last)) outcome = fmt::format("accuracy {:.1f} %, {}", 100 * worker_mean(last.accuracy), outcome);
   print("\n");
+  if (is_sample_of_workers(last)) outcome += fmt::format(" (of {} sampled workers)", last.loss.size());
   log(fmt::format("Result: mean worker {}.", outcome));
   std::string cost = fmt::format("Cost:   {} sent per worker", quantity_text(worker_mean(last.payload_bytes), kSizes));
   const double training =

@@ -55,6 +55,7 @@ struct Norm {
   const char* description;
   int (*append)(Architecture&, const std::string& name, int input, const NormOptions&);  ///< null for `none`
   bool can_freeze = true;  ///< supports frozen running statistics
+  bool has_running_statistics = false;
 };
 
 std::span<const Norm> norm_table();

@@ -155,7 +155,8 @@ int append_evo_norm_first(Architecture& net, const std::string& name, int input,
 
 constexpr Norm kNorms[] = {
     {"none", "no normalisation, except a model's published response norm", nullptr},
-    {"batch", "batch norm; evaluation uses running statistics", append_batch_norm<Statistics::running>},
+    {"batch", "batch norm; evaluation uses running statistics", append_batch_norm<Statistics::running>,
+     /*can_freeze=*/true, /*has_running_statistics=*/true},
     {"group", "group norm with 2 groups per layer; group:G sets the number", append_group_norm},
     {"evo_norm", "EvoNorm-S0 in place of every norm and its ReLU", append_evo_norm},
     {"evo_norm_first",
@@ -163,7 +164,7 @@ constexpr Norm kNorms[] = {
      append_evo_norm_first, /*can_freeze=*/false},
     {"batch_renorm", "batch renormalisation; its limits widen from 31 to 62 % of the run",
      append_batch_norm<Statistics::renormalised>,
-     /*can_freeze=*/false},
+     /*can_freeze=*/false, /*has_running_statistics=*/true},
 };
 
 }  // namespace

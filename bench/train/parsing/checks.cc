@@ -39,6 +39,9 @@ void check_names(const Options& options) {
   check_named("mixing weights", options.text("weights"), topology::list_weights());
   partitions::check_partition_spec(options.text("skew"));
   check_choice(options, "shard-order", {"sequential", "random"});
+  check_choice(options, "class-split", {"exact", "fitted"});
+  check_choice(options, "last-round", {"average", "open"});
+  check_choice(options, "stop-on", {"full", "subset"});
   check_choice(options, "optimizer", {"sgd", "adam", "adamw"});
   check_choice(options, "momentum-kind", {"nesterov", "heavy_ball"});
   check_choice(options, "device", {"host", "cuda", "cpu", "gpu"});  // the last two are only for the message

@@ -4,9 +4,12 @@
 #include <optional>
 
 #include "bench/train/algorithms/algorithm.h"
+#include "bench/train/models/architecture.h"
 #include "bench/train/parsing/normal_form.h"
+#include "comm/topology/network.h"
 #include "comm/topology/topology.h"
 #include "kernels/base/error.h"
+#include "partitions/partition.h"
 #include "partitions/value_name.h"
 
 namespace skewbench::train {
@@ -14,8 +17,8 @@ namespace {
 
 /// Replaces the default in the option table.
 struct Default {
-  std::string value;
-  std::string reason;  // completes "Chosen: --OPTION VALUE, "
+  std::string value;   // empty if none is safe, so that the user must choose
+  std::string reason;  // completes "Chosen: --OPTION VALUE, ", or is the error message
 };
 
 struct UserOptions {
@@ -36,11 +39,25 @@ std::optional<Default> default_device(const UserOptions& user) {
   return {};
 }
 
-std::optional<Default> default_workers(const UserOptions& user) {
+/// Returns the topology, with the path at which its file is found.
+std::string located_topology(const UserOptions& user) {
   auto [prefix, graph] = topology::split_spanning_tree(user.options.text("topology"));
   if (graph.starts_with("file:")) graph = "file:" + partitions::path_of_file(graph, user.data_folder);
-  if (const auto size = topology::fixed_size(prefix + graph))
+  return prefix + graph;
+}
+
+int worker_count(const UserOptions& user) {
+  return static_cast<int>(std::clamp<int64_t>(user.options.integer("workers"), 1, topology::kMaxWorkers));
+}
+
+std::optional<Default> default_workers(const UserOptions& user) {
+  if (const auto size = topology::fixed_size(located_topology(user)))
     return Default{std::to_string(*size), "the size of the graph"};
+  if (const std::string& network = user.options.text("network"); network.starts_with("file:")) {
+    const std::string unused = topology::unused_sites_warning(
+        "file:" + partitions::path_of_file(network, user.data_folder), std::max(worker_count(user), user.ranks));
+    if (!unused.empty()) return Default{"", "by default, " + unused + "; state --workers"};
+  }
   if (user.ranks > user.options.integer("workers")) return Default{std::to_string(user.ranks), "one per rank"};
   return {};
 }
@@ -48,13 +65,65 @@ std::optional<Default> default_workers(const UserOptions& user) {
 std::optional<Default> default_topology(const UserOptions& user) {
   const AlgorithmEntry& algorithm = find_algorithm(user.options.text("algorithm")).entry;
   if (algorithm.runs_on == trees) return {};  // the normal form takes the ring's spanning tree
-  const auto workers = static_cast<int>(std::clamp<int64_t>(user.options.integer("workers"), 1, topology::kMaxWorkers));
   try {
-    algorithm.runs_on(topology::make_topology(user.options.text("topology"), workers));
+    algorithm.runs_on(topology::make_topology(user.options.text("topology"), worker_count(user)));
     return {};
   } catch (const Error&) {
     return Default{algorithm.default_topology, "the graph of " + algorithm.name};
   }
+}
+
+std::optional<Default> default_weights(const UserOptions& user) {
+  const ChosenAlgorithm algorithm = find_algorithm(user.options.text("algorithm"));
+  if (!algorithm.entry.eigenvalues_above) return {};
+  const auto instability = [&](const char* weights) {
+    topology::Topology graph = topology::make_topology(located_topology(user), worker_count(user), weights);
+    graph.name = user.options.text("topology");
+    return check_topology_support(algorithm, graph);
+  };
+  const std::string reason = instability("metropolis");
+  if (reason.empty()) return {};
+  try {
+    if (instability("lazy").empty()) return Default{"lazy", "with which " + algorithm.entry.name + " is stable"};
+  } catch (const Error&) {
+    // This graph has weights of its own.
+  }
+  return Default{"",
+                 reason + "; choose a fixed, undirected --topology, or state --weights metropolis to run it anyway"};
+}
+
+/// A worker that trains rarely would be evaluated with running statistics that do not fit the model.
+std::optional<Default> default_running_stats(const UserOptions& user) {
+  const Options& options = user.options;
+  const std::string norm = split_argument(options.text("norm")).name;
+  if (!parse_python_file(options.text("model")) && !find_norm(norm).has_running_statistics) return {};
+  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
+  const Parameters& parameters = algorithm.parameters;
+  const bool is_sampled =
+      (parameters.has("fraction") && parameters.number("fraction") < 1) ||
+      (parameters.has("busy") && parameters.count("busy") > 0 && parameters.count("busy") < worker_count(user));
+  const bool speeds_differ =
+      options.text("sample-time").find_first_of(",:") != std::string::npos || !options.is_default("network");
+  if (!is_sampled && options.is_default("absence") && !(algorithm.entry.is_asynchronous && speeds_differ)) return {};
+  return Default{"mixed", "because some workers train rarely"};
+}
+
+std::optional<Default> default_shard_order(const UserOptions& user) {
+  if (worker_count(user) == 1 || !partitions::sorts_workers_by_label(user.options.text("skew"))) return {};
+  return Default{"random", "so that neighbours hold unrelated classes"};
+}
+
+std::optional<Default> default_class_split(const UserOptions&) {
+  return Default{"exact", "for equally many classes each"};
+}
+
+std::optional<Default> default_last_round(const UserOptions&) {
+  return Default{"average", "so that the run ends with an average"};
+}
+
+std::optional<Default> default_stop_on(const UserOptions& user) {
+  if (user.options.integer("eval-full") == 0) return {};
+  return Default{"full", "so that the target holds on the whole test set"};
 }
 
 struct DefaultRule {
@@ -62,11 +131,17 @@ struct DefaultRule {
   std::optional<Default> (*choose)(const UserOptions& user);
 };
 
-// Applied in this order, because the topology depends on the number of workers.
+// Applied in this order, because the topology depends on the number of workers, and the weights on both.
 constexpr DefaultRule kDefaultRules[] = {
     {"device", default_device},
     {"workers", default_workers},
     {"topology", default_topology},
+    {"weights", default_weights},
+    {"running-stats", default_running_stats},
+    {"shard-order", default_shard_order},
+    {"class-split", default_class_split},
+    {"last-round", default_last_round},
+    {"stop-on", default_stop_on},
 };
 
 const Alias* find_alias(const std::string& name) {
@@ -101,14 +176,16 @@ std::vector<std::string> apply_defaults(Options& options, std::set<std::string> 
     messages.push_back(fmt::format("Chosen for {}: {}.", method->name, method->advice()));
   for (const auto& [option, choose] : kDefaultRules) {
     if (given.contains(option)) continue;
+    std::optional<Default> chosen;
     try {
-      const std::optional<Default> chosen = choose({options, given, data_folder, ranks});
-      if (!chosen || chosen->value == options.text(option)) continue;
-      options.set(option, chosen->value);
-      messages.push_back(fmt::format("Chosen: --{} {}, {}.", option, chosen->value, chosen->reason));
+      if (has_effect(options, option)) chosen = choose({options, given, data_folder, ranks});
     } catch (const Error&) {
       // Keep the default. check_options() reports the invalid value later, on all ranks together.
     }
+    if (!chosen || chosen->value == options.text(option)) continue;
+    REQUIRE(!chosen->value.empty(), "{}", chosen->reason);
+    options.set(option, chosen->value);
+    messages.push_back(fmt::format("Chosen: --{} {}, {}.", option, chosen->value, chosen->reason));
   }
   return messages;
 }

@@ -1,9 +1,11 @@
 #include "bench/train/parsing/normal_form.h"
 
+#include <cmath>
 #include <filesystem>
 
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
+#include "bench/train/settings/learning_rate.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/pca.h"
 #include "bench/train/tasks/quadratics.h"
@@ -122,10 +124,21 @@ bool model_has_norms(const std::string& model) {
   return model != "quadratics" && model != "pca" && find_model(model).has_norms;
 }
 
+bool may_end_within_round(const Options& options) {
+  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
+  if (!algorithm.entry.ends_round || options.integer("workers") == 1) return false;
+  const auto ends_round = [&](int64_t steps) { return algorithm.entry.ends_round(algorithm.parameters, steps); };
+  const Duration length = parse_duration(options.text("epochs"), "--epochs");
+  const bool is_known = length.is_steps && options.is_default("stop-at");
+  return is_known ? !ends_round(std::llround(length.count)) : !(ends_round(1) && ends_round(2));
+}
+
 void drop_options_without_effect(Options& options) {
   if (options.text("model") == "quadratics" && options.text("batch") == "1") reset_option(options, "batch");
   if (options.is_default("norm") && !model_has_norms(options.text("model"))) set_option(options, "norm", "none");
   if (options.number("momentum") == 0) reset_option(options, "momentum-kind");
+  for (const char* name : {"class-split", "last-round", "stop-on"})
+    if (!has_effect(options, name)) reset_option(options, name);
   const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
   const std::string warning = check_codec_support(algorithm.entry, codec::Choice(options.text("codec")));
   if (warning.empty()) set_option(options, "as-published", "false");
@@ -148,6 +161,16 @@ void substitute_for_ring(NormalForm& form) {
 
 void set_option(Options& options, const std::string& name, const std::string& value) {
   options.set(name, canonical_value(name, value));
+}
+
+bool has_effect(const Options& options, const std::string& name) {
+  if (name == "class-split") return split_argument(options.text("skew")).name == "classes";
+  if (name == "last-round") return may_end_within_round(options);
+  if (name != "stop-on") return true;
+  // Every evaluation of quadratics covers all functions.
+  const bool is_quadratics =
+      options.text("model") == "quadratics" || split_argument(options.text("dataset")).name == "quadratics";
+  return !options.is_default("stop-at") && !is_quadratics;
 }
 
 NormalForm to_normal_form(Options options, const std::string& data, bool allow_missing_files) {

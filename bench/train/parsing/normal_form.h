@@ -26,4 +26,7 @@ struct NormalForm {
 /// Takes the arguments of check_options(). Throws for a value that cannot be parsed, and for a missing file.
 NormalForm to_normal_form(Options options, const std::string& data, bool allow_missing_files);
 
+/// Returns false if class-split, last-round or stop-on cannot change this case, whose string then omits the option.
+bool has_effect(const Options& options, const std::string& name);
+
 }  // namespace skewbench::train

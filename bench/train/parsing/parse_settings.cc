@@ -120,6 +120,8 @@ void copy_training(Settings& settings) {
   settings.hyper.is_adamw = options.text("optimizer") == "adamw";
   settings.hyper.weight_decay = options.number("weight-decay");
   if (options.text("clip-norm") != "none") settings.hyper.clip_norm = options.number("clip-norm");
+  settings.hyper.averages_last_round = options.text("last-round") == "average";
+  settings.stops_on_full = options.text("stop-on") == "full";
   if (options.text("stop-at").ends_with('%'))
     settings.stop_at_accuracy = positive_fraction(options, "stop-at");
   else if (options.text("stop-at") != "none")

@@ -22,6 +22,8 @@ bool continues_case(const LoadedCase<T>& run, const std::string& other_case, int
   Options other = from_case_string(other_case);
   const std::string other_epochs = other.text("epochs"), epochs = run.settings.options.text("epochs");
   other.set("epochs", epochs);
+  // It follows the length, and changes only the last step.
+  if (other.is_default("stop-at")) other.set("last-round", run.settings.options.text("last-round"));
   if (other != from_case_string(run.settings.case_string)) return false;
   const std::string reason = run.trainer.why_not_continuable(parse_duration(other_epochs, "--epochs"), done);
   REQUIRE(reason.empty(),
@@ -88,7 +90,7 @@ class TypedCaseRunner : public CaseRunner {
     if (settings_.trajectory) result_.append_trajectory();
     progress_.step(step_);
     const auto next = std::ranges::lower_bound(evaluations_, step_);
-    const bool is_due = step_ == *next || elapsed_intervals() > intervals_before_;
+    const bool is_due = step_ == *next || elapsed_intervals() > intervals_before_ || ends_round_of_target();
     const std::string divergence = is_due ? measurements_.first_divergence() : measurements_.known_divergence(step_);
     if (!divergence.empty()) {
       evaluate(/*full=*/false);
@@ -129,15 +131,21 @@ class TypedCaseRunner : public CaseRunner {
     return last_row();
   }
 
-  /// Returns whether the evaluation after this step meets --stop-at. A resumed run may already have later rows.
+  /// Returns whether the evaluation after this step ends the run by --stop-at. A resumed run may have later rows.
   bool has_reached_target() const {
-    constexpr double kRounding = 1e-12;  // 87 / 100 need not equal 4,350 / 5,000
-    if (last_row().step != step_) return false;
-    if (settings_.stop_at_accuracy) return last_row().accuracy_of_average >= *settings_.stop_at_accuracy - kRounding;
-    if (!settings_.stop_at_loss) return false;
-    const double lowest = run_.ctx.task().lowest_loss();
-    return last_row().loss_of_average - (std::isnan(lowest) ? 0 : lowest) <= *settings_.stop_at_loss;
+    const bool must_finish_round = settings_.hyper.averages_last_round && !is_end_of_round();
+    return last_row().step == step_ && measurements_.meets_target(last_row()) && !must_finish_round;
   }
+
+  /// Returns whether this step ends a round within which an evaluation has met the target of --stop-at.
+  bool ends_round_of_target() const {
+    if (!settings_.hyper.averages_last_round || !is_end_of_round()) return false;
+    const std::vector<EvaluationRow>& rows = restarts_.past().rows;
+    const auto later = std::ranges::lower_bound(rows, step_, {}, &EvaluationRow::step);
+    return later != rows.begin() && measurements_.meets_target(*std::prev(later));
+  }
+
+  bool is_end_of_round() const { return run_.trainer.algorithm().steps_since_average() == 0; }
 
   void save_if_due() {
     const CheckpointAction action = restarts_.action_after_step();

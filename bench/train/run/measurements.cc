@@ -25,7 +25,7 @@ void Measurements<T>::prepare(const CaseData& data) {
   evaluator_ = std::make_unique<Evaluator<T>>(ctx_, data.dataset, settings_.eval_samples, settings_.eval_workers,
                                               settings_.evaluated);
   evaluator_->check_sample_counts(/*full=*/false);
-  if (settings_.eval_full > 0) evaluator_->check_sample_counts(/*full=*/true);
+  if (settings_.eval_full > 0 || settings_.stops_on_full) evaluator_->check_sample_counts(/*full=*/true);
   if (settings_.eval_own) own_scores_.emplace(settings_, data, ctx_);
   if (settings_.eval_gossip > 0) add_gossip_column();
   REQUIRE(!settings_.stop_at_accuracy || ctx_.task().has_classes(), "--stop-at {} is an accuracy, but {} has none",
@@ -62,9 +62,23 @@ void Measurements<T>::skip_row(bool full, bool is_last) {
 }
 
 template <class T>
+bool Measurements<T>::meets_target(double accuracy, double loss) const {
+  constexpr double kRounding = 1e-12;  // 87 / 100 need not equal 4,350 / 5,000
+  if (settings_.stop_at_accuracy) return accuracy >= *settings_.stop_at_accuracy - kRounding;
+  if (!settings_.stop_at_loss) return false;
+  const double lowest = ctx_.task().lowest_loss();
+  return loss - (std::isnan(lowest) ? 0 : lowest) <= *settings_.stop_at_loss;
+}
+
+template <class T>
 void Measurements<T>::score_models(EvaluationRow& row) {
   const bool at_start = row.step == 0;
   EvaluationNumbers numbers = evaluator_->evaluate(row.full, at_start);
+  if (settings_.stops_on_full && !row.full && !at_start &&
+      meets_target(numbers.accuracy_of_average, numbers.loss_of_average)) {
+    row.full = true;
+    numbers = evaluator_->evaluate(row.full);
+  }
   row.evaluated_samples = numbers.evaluated_samples;
   row.loss = std::move(numbers.loss);
   row.accuracy = std::move(numbers.accuracy);

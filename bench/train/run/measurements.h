@@ -23,10 +23,15 @@ class Measurements {
   /// Call it first, with the run's data. Throws on this rank alone if the case cannot be evaluated.
   void prepare(const CaseData& data);
 
-  /// Collective. Evaluates the models after `step`, on the whole test set if `full`.
+  /// Collective. Evaluates the models after `step`, on the whole test set if `full`, or to confirm a target.
   EvaluationRow take_row(int64_t step, bool full, bool is_last);
   /// Collective. Replaces take_row() if an earlier attempt has written the row.
   void skip_row(bool full, bool is_last);
+
+  /// Returns whether the row meets the target of --stop-at. False if there is none.
+  bool meets_target(const EvaluationRow& row) const {
+    return meets_target(row.accuracy_of_average, row.loss_of_average);
+  }
 
   /// Collective. Describes the first non-finite training loss of any worker. Empty if there is none.
   std::string first_divergence() const;
@@ -44,6 +49,7 @@ class Measurements {
   Evaluator<T>& evaluator() { return *evaluator_; }
 
  private:
+  bool meets_target(double accuracy, double loss) const;
   void add_gossip_column();
   void score_models(EvaluationRow& row);
   void score_after_gossip(bool full);

@@ -250,7 +250,9 @@ template <class T>
 void Trainer<T>::begin_step(double epoch) {
   int64_t& steps = state_.global<int64_t>(steps_)[0];
   exchange::activity.step = steps;
-  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->samples(), planned_steps()));
+  const int64_t planned = planned_steps();
+  ctx_->set_step(steps, epoch, settings_.learning_rate.at(epoch, steps, ctx_->samples(), planned),
+                 steps + 1 == planned);
   ++steps;
   if (!settings_.hyper.absence.any() || settings_.hyper.partial_participation) return;
   set_clocks_of_returning_workers();

@@ -22,8 +22,9 @@ struct Hyperparameters {
   bool mix_statistics = false;        ///< running statistics are exchanged like parameters
   bool sparse_statistics = false;     ///< and pass through the threshold or top-k; implies mix_statistics
   bool freeze_statistics = false;
-  bool reference_kernels = false;   ///< --kernels ref, which includes the optimiser
-  bool reduces_by_library = false;  ///< --all-reduce library
+  bool reference_kernels = false;    ///< --kernels ref, which includes the optimiser
+  bool reduces_by_library = false;   ///< --all-reduce library
+  bool averages_last_round = false;  ///< --last-round average
   uint64_t seed = 1;
   Absence absence{};
   bool partial_participation = false;  ///< a federated algorithm samples its workers, or leaves absent ones out

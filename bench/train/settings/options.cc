@@ -11,8 +11,11 @@ const std::vector<OptionGroup>& case_options() {
        {{"dataset", "fashion_mnist", "Image dataset, quadratics or pca.", kCommon},
         {"skew", "iid", "Split of the training set among the workers.", kCommon},
         {"shard-order", "sequential",
-         "Which worker gets which shard of the split: sequential | random (drawn from the seed). With --skew label, "
-         "sequential gives consecutive workers the same classes, which slows gossip on a sparse graph."},
+         "Which worker gets which shard of the split: sequential | random (drawn from the seed). Label skews "
+         "default to random, because sequential gives consecutive workers the same classes, which slows gossip."},
+        {"class-split", "fitted",
+         "Method of --skew classes:K: exact (K classes each, in equal shards where possible) | fitted (shards may "
+         "differ, and a worker may get fewer classes). That skew defaults to exact."},
         {"model", "lenet", "Model architecture. The datasets quadratics and pca are their own models.", kCommon},
         {"norm", "group", "Normalisation layer. Models without such layers default to none.", kCommon},
         {"init", "published",
@@ -29,7 +32,7 @@ const std::vector<OptionGroup>& case_options() {
         {"running-stats", "local",
          "Batch norm's running statistics: local | mixed (exchanged like parameters) | sparse (through the threshold "
          "of gaia or the top-k of dgc, with momentum 0.001 instead of 0.1; a negative variance ends the run) | "
-         "frozen."}}},
+         "frozen. Defaults to mixed if workers are sampled, absent, or asynchronous at different speeds."}}},
       {"Communication",
        {{"workers", "16",
          "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},
@@ -40,7 +43,8 @@ const std::vector<OptionGroup>& case_options() {
          "where that file is.",
          kCommon},
         {"weights", "metropolis",
-         "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge)."},
+         "Mixing weights: metropolis | lazy (a worker keeps half) | max_degree | edge:W (W on every edge). "
+         "An algorithm that is unstable with metropolis defaults to lazy."},
         {"codec", "none", "Message compression. Most algorithms support bf16 and int8."},
         {"as-published", "false",
          "Allow a published codec with which training can diverge. The result carries a warning."},
@@ -56,6 +60,9 @@ const std::vector<OptionGroup>& case_options() {
         {"exchange", "auto", "Transport between ranks. auto selects the one that copies least."}}},
       {"Training",
        {{"epochs", "3", "Length of the run. May be a fraction, or steps: 11800steps.", kCommon},
+        {"last-round", "open",
+         "End of a run whose last step falls between two periodic averages: average (that step ends the round, and "
+         "--stop-at waits for a round's end) | open (no average). Such runs default to average."},
         {"batch", "32", "Samples per worker and step.", kCommon},
         {"lr", "0.05", "Learning rate.", kCommon},
         {"lr-schedule", "constant",
@@ -73,6 +80,10 @@ const std::vector<OptionGroup>& case_options() {
         {"stop-at", "none",
          "End at the first evaluation where the averaged model has this accuracy (87%) or this loss (2.2). On "
          "quadratics, the loss counts from the optimum."},
+        {"stop-on", "subset",
+         "Test samples on which the target of --stop-at must hold: full (an evaluation that meets it is repeated on "
+         "the whole test set) | subset (see --eval-samples). Runs with a target default to full, unless --eval-full is "
+         "0."},
         {"seed", "1", "Seed of all random numbers. Covers the initial parameters, the split and the sample order.",
          kCommon},
         {"device", "host", "Compute device: host (or cpu) | cuda (or gpu).", kCommon},

@@ -42,6 +42,7 @@ struct Settings {
   std::optional<double> eval_growth{};       ///< --eval-every in %, as a fraction; it replaces eval_every too
   std::optional<double> stop_at_loss{};      ///< ends the run early; it counts from the optimum, if that is known
   std::optional<double> stop_at_accuracy{};  ///< likewise, as a fraction
+  bool stops_on_full = false;                ///< that target must hold on the whole test set
   std::string evaluated = "x";               ///< name of the vectors in the state that are evaluated
   int64_t eval_gossip = 0;                   ///< rounds of averaging after the last step
   int64_t eval_samples = 2000, eval_full = 1;

@@ -127,6 +127,10 @@ class Context {
   }
 
   int64_t step() const { return step_; }
+  /// Returns whether this step must end a round that is not complete, because the run ends.
+  bool ends_last_round() const { return is_last_step_ && hyper_.averages_last_round; }
+  /// For rounds of `every` steps: returns the steps of the current one up to this step, or 0 if this step ends it.
+  int64_t steps_into_round(int64_t every) const { return ends_last_round() ? 0 : (step_ + 1) % every; }
   double epoch() const { return epoch_; }           ///< epochs completed before this step
   double lr() const { return learning_rates_[0]; }  ///< current learning rate; 0 when a warm-up starts
   double lr_factor() const { return hyper_.lr > 0 ? lr() / hyper_.lr : 1; }  ///< the schedule's current factor
@@ -371,8 +375,9 @@ class Context {
     return entries;
   }
   const std::vector<Recorded>& recorded() const { return recorded_; }
-  void set_step(int64_t step, double epoch, double lr) {
+  void set_step(int64_t step, double epoch, double lr, bool is_last) {
     step_ = step;
+    is_last_step_ = is_last;
     epoch_ = epoch;
     learning_rates_[1] = learning_rates_[0];
     learning_rates_[0] = lr;
@@ -475,6 +480,7 @@ class Context {
   int loss_sum_, counted_batches_;
   double* const learning_rates_;  // learning rates of this step and the previous one
   int64_t step_ = 0;
+  bool is_last_step_ = false;
   double epoch_ = 0;
   std::optional<Divergence> diverged_;
   std::vector<Recorded> recorded_;
