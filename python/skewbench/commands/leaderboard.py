@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from skewbench import paths
+from skewbench import atomic_file, paths
 from skewbench.commands import shared
 from skewbench.launch import launch
 from skewbench.launch.progress import duration, say
@@ -165,7 +165,9 @@ def _title(plan: Plan, request: Request) -> str:
 def _show(groups: list[LeaderboardRuns], plan: Plan, request: Request) -> None:
     results = [training.simulate(group, plan.networks, plan.route, plan.rules) for group in groups]
     if request.format == "csv":
-        layout.show(scoring.listing(results), format="csv")
+        listing = scoring.listing(results)
+        listing.warn(plan.notes)
+        layout.show(listing, format="csv")
         _print_notes(plan)
         return
     blocks = [scoring.times(each) for each in results]
@@ -197,7 +199,7 @@ def _write_page(groups: list[LeaderboardRuns], plan: Plan, title: str, path: Pat
     results = []
     for group in groups:
         results.append(training.simulate_grid(group, page.LATENCIES, page.BANDWIDTHS, plan.route, plan.rules))
-    path.write_text(page.render(results, title, plan.notes), encoding="utf-8")
+    atomic_file.write_text(path, page.render(results, title, plan.notes), overwrite=True)
     click.echo(f"Interactive page: {paths.relative(path)}")
     _print_notes(plan)
 

@@ -149,6 +149,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
     else:
         blocks = [summary.block(table, results)]
     blocks[-1].notes = found.problems + blocks[-1].notes
+    blocks[-1].warn(found.problems)
     layout.show(*blocks, format=format)
     if format == "text" and not (cell or details):
         advise("For spreads, verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])

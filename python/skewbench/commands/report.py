@@ -9,7 +9,7 @@ import click
 
 from skewbench import Error, names, paths
 from skewbench.bench import comm, comm_report, comm_results
-from skewbench.report import answer, findings_report, layout, table
+from skewbench.report import answer, findings_report, layout, table, tuning
 from skewbench.report.result_table import METRICS, Grid
 from skewbench.report.sweep_results import SweepResults
 from skewbench.results.results_file import METRIC_PREFIX
@@ -124,7 +124,7 @@ def command(
         table_name = names.canonical_name(table_name, blocks)
         if table_name not in blocks:
             raise Error(f"these runs have no table '{table_name}', only {', '.join(blocks)}")
-        layout.show(blocks[table_name], format=format or "text")
+        layout.show(table.on_its_own(blocks[table_name], sweep, grid), format=format or "text")
         return
 
     tables = list(blocks.values())
@@ -132,7 +132,7 @@ def command(
     if is_brief:
         tables.insert(0, table.brief_block(sweep, grid))
     if format:
-        layout.show(tables[0], format=format)
+        layout.show(table.on_its_own(tables[0], sweep, grid), format=format)
         return
 
     if no_costs:
@@ -149,9 +149,9 @@ def command(
     layout.show(heading, *shown, *(_wrapped(text) for text in paragraphs if text))
     if sweep.claim:
         layout.show(f"\n{findings_report.render(sweep.claim)}")
-    tuning = answer.tuning_advice(sweep, grid)
-    if tuning:
-        layout.show(f"\n{layout.wrap(tuning.text)}\n  {tuning.command}")
+    advice = tuning.advice(sweep, grid)
+    if advice:
+        layout.show(f"\n{layout.wrap(advice.text)}\n  {advice.command}")
     write(sweep, grid, tables, out or sweep.folder, figure_formats)
 
 

@@ -5,13 +5,15 @@ from __future__ import annotations
 import itertools
 import math
 import statistics
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 
 from skewbench import Error
 from skewbench.leaderboard.rules_file import COMMUNICATION, DIVISIONS, OPEN, Rules, Target, Workload, setting_text
 from skewbench.report import layout
+from skewbench.report.cost_range import Range
+from skewbench.report.result_table import driver_warnings
 from skewbench.results.results_file import Run
 
 
@@ -60,6 +62,10 @@ class TimedRun:
     run: Run
     target_index: int | None  # as from target_index()
     seconds: dict[str, float]  # to the target, with the final all-reduce, by network; infinite for a miss
+    earliest: dict[str, float] = field(default_factory=dict)  # the same to the previous evaluation; empty for a miss
+
+    def time_range(self, network: str) -> Range:
+        return Range(self.earliest.get(network, self.seconds[network]), self.seconds[network])
 
 
 @dataclass
@@ -126,6 +132,15 @@ class WorkloadResult:
         admitted = [entry for entry in self.entries if division in (OPEN, entry.division)]
         first = min(admitted, key=lambda entry: entry.seconds(network))
         return first if math.isfinite(first.seconds(network)) else None
+
+    def fastest(self, network: str, division: str = OPEN) -> list[EntryResult]:
+        """Returns the winner(), and the entries that may have reached the target before it, between two evaluations."""
+        winner = self.winner(network, division)
+        if not winner:
+            return []
+        others = [entry for entry in self.entries if division in (OPEN, entry.division) and entry is not winner]
+        limit = winner.seconds(network)
+        return [winner, *(entry for entry in others if entry.median_run(network).time_range(network).low < limit)]
 
     def speed_up(self, name: str, network: str, seed: int | None = None) -> float:
         """Returns the reference's time over an entry's: both with that seed, or else both medians.
@@ -196,20 +211,22 @@ def times(result: WorkloadResult) -> layout.Block:
     rows: list[list] = []
     best = set()
     notes = [
-        "→: the fastest in this table, overall and in the communication division",
+        "→: the fastest in this table, overall and in the communication division; several are marked if the "
+        "times since their previous evaluations overlap",
         f"own: the accuracy of the workers' own models at the target, from {result.workload.options['eval-workers']} "
         "workers of each seed; in brackets, the best score of a miss",
     ]
     winners = {
-        (network, division): result.winner(network, division) for network in result.networks for division in DIVISIONS
+        (network, division): result.fastest(network, division) for network in result.networks for division in DIVISIONS
     }
     for entry in sorted(result.entries, key=lambda entry: _rank(entry, result)):
         cells = []
         networks_won: dict[str, list[str]] = {}  # by setting
         for network in result.networks:
-            is_winner = entry is winners[network, entry.division]
-            cells.append(("→ " if is_winner else "") + _seconds_text(entry.seconds(network)))
-            if entry is winners[network, OPEN]:
+            is_winner = any(entry is other for other in winners[network, entry.division])
+            text = entry.median_run(network).time_range(network).text(_seconds_text)
+            cells.append(("→ " if is_winner else "") + text)
+            if [other.name for other in winners[network, OPEN]] == [entry.name]:
                 best.add((len(rows), len(cells)))
             if is_winner:
                 networks_won.setdefault(setting_text(entry.median_run(network).setting), []).append(network)
@@ -221,16 +238,23 @@ def times(result: WorkloadResult) -> layout.Block:
 
 def listing(results: list[WorkloadResult]) -> layout.Block:
     """Returns a row for each workload, network and entry, with the median run. A miss has only its names."""
-    rows = []
+    rows: list[list] = []
+    warnings = {}
     for result in results:
         for network, entry in itertools.product(result.networks, result.entries):
             timed = entry.median_run(network)
             run_cells: list = [""] * 4
+            texts = driver_warnings([timed.run])
             if timed.target_index is not None:
                 step = int(timed.run.rows["step"][timed.target_index])
                 run_cells = [f"{timed.seconds[network]:.6g}", step, timed.run.id, setting_text(timed.setting)]
+                if timed.time_range(network).is_wide:
+                    texts.append(f"the target was reached after {timed.time_range(network).text(_seconds_text)} s")
+            if texts:
+                warnings[len(rows)] = texts
             rows.append([result.workload.name, network, entry.name, *run_cells, entry.division])
-    return layout.Block("", ["workload", "network", "entry", "seconds", "steps", "run", "setting", "division"], rows)
+    header = ["workload", "network", "entry", "seconds", "steps", "run", "setting", "division"]
+    return layout.Block("", header, rows, warnings=warnings)
 
 
 def _best_of_median_seed(entry: EntryResult, is_loss: bool) -> float:

@@ -17,7 +17,8 @@ from skewbench import Error, paths
 from skewbench.launch import launch
 from skewbench.leaderboard import replay, scoring
 from skewbench.leaderboard.rules_file import Entry, Rules, Target, Workload, leaderboard_entries, setting_text
-from skewbench.results import stored
+from skewbench.report import cost_range
+from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome, state_text
 from skewbench.results.results_file import Run, read_run
 from skewbench.spinner import Spinner
@@ -31,7 +32,7 @@ PROBE_STEPS = 20
 LOSS_TOLERANCE = 1e-5  # relative; other processors round differently
 EVALUATIONS_PER_DECADE = 24  # they lie 10 % apart
 
-RunEnds = list[tuple[Run, int]]  # each run with the step at which it reaches the target
+RunEnds = list[tuple[Run, int]]  # runs, each with a step whose time is wanted
 
 
 @dataclass
@@ -41,6 +42,7 @@ class Trial:
     entry: Entry
     setting: dict
     case: Case
+    stored: Outcome | None = None  # the stored run that stands for it
 
 
 @dataclass
@@ -61,21 +63,32 @@ class LeaderboardRuns:
         self.folder = sweep_cases.RUNS / workload.sweep
         grid = [options | {"comm-trace": True} for _, _, options in specs]
         file = SweepFile({"name": workload.sweep, "grid": grid}, path="the leaderboard")
+        known = stored.outcomes(workload.legacy_sweep) | stored.outcomes(workload.sweep)
         self.trials = []
         for (entry, setting, _), case in zip(specs, cases_of(file, grid)):
             if ".py@" in case.config["algorithm"]:  # hidden shared state would be communication at no cost
                 case.options["replica-check"] = "all"
-            self.trials.append(Trial(entry, setting, case))
-        self._stored = stored.outcomes(workload.legacy_sweep) | stored.outcomes(workload.sweep)
+            self.trials.append(Trial(entry, setting, case, known.get(case.name)))
 
     @staticmethod
     def for_entries(workload: Workload, entries: list[Entry], rules: Rules) -> LeaderboardRuns:
-        """Returns the runs that are scored: each setting with each seed."""
+        """Returns the runs that are scored: each setting with each seed.
+
+        A score comes from one version of the code. So a user's entry has either only stored runs of one, or none.
+        """
         specs = []
         for entry in entries:
             for setting in entry.settings.get(workload.name, []):
                 specs += [(entry, setting, workload.case(setting, seed)) for seed in rules.seeds]
-        return LeaderboardRuns(workload, specs)
+        group = LeaderboardRuns(workload, specs)
+        baselines = leaderboard_entries(rules)
+        for entry in entries:
+            trials = [trial for trial in group.trials if trial.entry == entry]
+            runs = [trial.stored.required_run for trial in trials if trial.stored]
+            if entry not in baselines and (len(runs) < len(trials) or user_code.ambiguous_versions(runs)):
+                for trial in trials:
+                    trial.stored = None
+        return group
 
     @staticmethod
     def for_target(workload: Workload, reference: Entry, rules: Rules) -> LeaderboardRuns:
@@ -85,7 +98,7 @@ class LeaderboardRuns:
         return LeaderboardRuns(workload, specs)
 
     def unstored(self) -> list[Trial]:
-        return [trial for trial in self.trials if trial.case.name not in self._stored]
+        return [trial for trial in self.trials if not trial.stored]
 
     def pending(self, runner: Runner) -> list[Trial]:
         """Returns the runs that have to be trained, each once."""
@@ -114,7 +127,7 @@ class LeaderboardRuns:
         folder_state = case_state.Folder(self.folder)
         runs = []
         for trial in self.trials:
-            outcome = self._stored.get(trial.case.name) or sweep_cases.find_case(self.folder, trial.case, folder_state)
+            outcome = trial.stored or sweep_cases.find_case(self.folder, trial.case, folder_state)
             if not outcome.finished:
                 raise Error(
                     f"{trial.entry.name} has no result for {trial.case.name}: it is {state_text(outcome.state)}"
@@ -126,14 +139,14 @@ class LeaderboardRuns:
         return runs
 
     def stored_outcomes(self) -> list[Outcome]:
-        return [self._stored[trial.case.name] for trial in self.trials if trial.case.name in self._stored]
+        return [trial.stored for trial in self.trials if trial.stored]
 
     def check_first_step(self) -> None:
         """Takes one step. Raises Error if the initial model meets the target, or the stored runs had other data."""
-        trial = next((each for each in self.trials if each.case.name in self._stored), self.trials[0])
+        trial = next((each for each in self.trials if each.stored), self.trials[0])
         run = _train_briefly(trial.case, steps=1)
-        if trial.case.name in self._stored:
-            _require_same_data(run, self._stored[trial.case.name].required_run)
+        if trial.stored:
+            _require_same_data(run, trial.stored.required_run)
         if "stop-at" in trial.case.options:
             _require_unmet_target(run, self.workload.target)
 
@@ -295,12 +308,15 @@ def _simulate(
         entry.timed_runs.append(timed)
         if index is not None:
             successful.append(timed)
-    ends = [(timed.run, int(timed.run.rows["step"][timed.target_index])) for timed in successful]
+    ends = []
+    for timed in successful:
+        steps = timed.run.rows["step"]
+        ends += [(timed.run, int(step)) for step in steps[cost_range.ends(steps, timed.target_index or 0)]]
 
     def time_on(network: str) -> None:
         times = replay_on(ends, network)
-        for timed, seconds in zip(successful, times):
-            timed.seconds[network] = seconds
+        for timed, earliest, seconds in zip(successful, times[::2], times[1::2]):
+            timed.earliest[network], timed.seconds[network] = earliest, seconds
 
     with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(launch.pool_size()) as pool:
         list(spinner.over(pool.map(time_on, networks), len(networks)))

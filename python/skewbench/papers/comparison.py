@@ -6,7 +6,7 @@ import math
 import re
 from collections import defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 import numpy as np
@@ -17,7 +17,9 @@ from skewbench.papers.published import PublishedCell, PublishedTable, sweep_name
 from skewbench.papers.published_steps import PublishedSteps
 from skewbench.papers.verdict import Judgement
 from skewbench.report import metrics
-from skewbench.results import step_counts, stored
+from skewbench.report.cost_range import Range
+from skewbench.report.result_table import sample_size
+from skewbench.results import step_counts, stored, user_code
 from skewbench.results.outcome import Outcome
 
 SAME, TUNED, ASSUMED = "paper", "ours", "assumed"
@@ -54,6 +56,7 @@ class CellResult:
     runs: dict[int, Outcome]  # by seed
     departures: list[Departure]
     judgement: Judgement
+    left_out: int = 0  # seeds that only another version of the code has run
 
 
 def stored_runs() -> dict[str, Outcome]:
@@ -77,8 +80,9 @@ def compare(table: PublishedTable, outcomes: list[Outcome]) -> list[CellResult]:
         setups = _runs_by_setup(table, cell, outcomes)
         for rate in RATES:
             if setups[rate]:
-                runs = _closest_setup(table, cell, setups[rate].values())
-                results.append(_judge(table, cell, rate, runs, outcomes))
+                seeds = _closest_setup(table, cell, setups[rate].values())
+                runs = {int(one.options["seed"]): one for one in user_code.one_version(seeds.values())}
+                results.append(replace(_judge(table, cell, rate, runs, outcomes), left_out=len(seeds) - len(runs)))
     return results
 
 
@@ -194,6 +198,21 @@ def _on_whole_test_set(cell: PublishedCell, outcome: Outcome) -> bool:
     return rows["full"][np.abs(rows["epoch"] - cell.epoch).argmin()]
 
 
+def _measurement_departures(cell: PublishedCell, outcomes: list[Outcome]) -> list[Departure]:
+    """Returns the ways in which the evaluations of these runs are too coarse for the paper's number."""
+    found = []
+    runs = [outcome.required_run for outcome in outcomes]
+    if cell.is_accuracy and not all(_on_whole_test_set(cell, outcome) for outcome in outcomes):
+        found.append(Departure("test images", "all", "a subset"))
+    if cell.metric == "worst" and sample_size(runs):
+        found.append(Departure("worst of", "all workers", sample_size(runs)))
+    if "@" in cell.metric and not cell.exact:
+        costs = [Range(metrics.lowest_value(run, cell.metric), metrics.metric_value(run, cell.metric)) for run in runs]
+        if any(cost.is_wide for cost in costs):
+            found.append(Departure("cost to the target", "a number", "a wide range, for lack of evaluations"))
+    return found
+
+
 def _has_failed(cell: PublishedCell, outcome: Outcome) -> bool:
     """Returns whether a run diverged, or ended within a point of chance level."""
     if cell.is_accuracy:  # a diverged run scores at chance level
@@ -203,7 +222,7 @@ def _has_failed(cell: PublishedCell, outcome: Outcome) -> bool:
 
 
 def _baseline(outcome: Outcome, against: dict[str, str], outcomes: list[Outcome]) -> Outcome | None:
-    """Returns the run that has the options `against`, and all other options of `outcome`."""
+    """Returns the run that has the options `against`, and all other options and the version of `outcome`."""
 
     def other_options(one: Outcome) -> dict:
         return {key: value for key, value in one.options.items() if key not in {*against, *NOT_PART_OF_A_CASE}}
@@ -211,7 +230,7 @@ def _baseline(outcome: Outcome, against: dict[str, str], outcomes: list[Outcome]
     for other in outcomes:
         is_baseline = all(same_value(other.options.get(key), value) for key, value in against.items())
         if is_baseline and other_options(other) == other_options(outcome):
-            return other
+            return None if user_code.ambiguous_versions([outcome.required_run, other.required_run]) else other
     return None
 
 
@@ -219,20 +238,19 @@ def _values(table: PublishedTable, cell: PublishedCell, runs: dict, outcomes: li
     """Returns our number for each seed. Against a baseline it is the accuracy gained, or the factor of cost saved."""
     if not table.against:
         return {seed: _value(cell, outcome) for seed, outcome in runs.items()}
+    found = [_baseline(outcome, table.against, outcomes) for outcome in runs.values()]
     values = {}
-    for seed, outcome in runs.items():
-        baseline = _baseline(outcome, table.against, outcomes)
-        if baseline and cell.is_accuracy:
-            values[seed] = _value(cell, outcome) - _value(cell, baseline)
-        elif baseline:
-            values[seed] = _value(cell, baseline) / _value(cell, outcome)
+    for baseline in user_code.one_version(filter(None, found)):
+        seed = int(baseline.options["seed"])
+        if cell.is_accuracy:
+            values[seed] = _value(cell, runs[seed]) - _value(cell, baseline)
+        else:
+            values[seed] = _value(cell, baseline) / _value(cell, runs[seed])
     return values
 
 
 def _judge(table: PublishedTable, cell: PublishedCell, rate: str, runs: dict, outcomes: list[Outcome]) -> CellResult:
-    departures = _departures(table, cell, runs)
-    if cell.is_accuracy and not all(_on_whole_test_set(cell, outcome) for outcome in runs.values()):
-        departures.append(Departure("test images", "all", "a subset"))
+    departures = _departures(table, cell, runs) + _measurement_departures(cell, list(runs.values()))
     values = _values(table, cell, runs, outcomes)
     failed = sum(_has_failed(cell, runs[seed]) for seed in values)
     is_ratio = bool(table.against) and not cell.is_accuracy

@@ -29,7 +29,11 @@ def block(table: PublishedTable, results: list[CellResult]) -> Block:
     rows = [[label, *(texts.get(label, "") for texts in columns.values())] for label in labels]
     corner = f"{table.axis} →" if table.axis else ""
     notes = [*_legend(table, list(shown.values())), *tables.lacking_notes(table), *_notes_on_runs(table, results)]
-    return Block(table.title, [corner, *columns], rows, 1, notes, name=table.name)
+    grid = Block(table.title, [corner, *columns], rows, 1, notes, name=table.name)
+    for index, label in enumerate(labels):
+        in_row = [result for cell, result in shown.items() if cell.row == label]
+        grid.warn(explain_marks(in_row) + tables.warnings(in_row), [index])
+    return grid
 
 
 def _column_texts(cells: list[PublishedCell], shown: dict[PublishedCell, CellResult]) -> dict[str, str]:

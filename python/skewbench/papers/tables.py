@@ -16,7 +16,7 @@ from skewbench.papers.verdict import Judgement
 from skewbench.report import metrics
 from skewbench.report.intervals import Sample
 from skewbench.report.layout import Block, unique
-from skewbench.report.result_table import sampling_notes
+from skewbench.report.result_table import driver_warnings, sampling_notes
 from skewbench.results import stored
 
 LACKING = "?"  # in place of a published number that we do not have
@@ -96,7 +96,7 @@ def table_blocks(table: PublishedTable, results: list[CellResult]) -> list[Block
     blocks[-1].notes = [
         *_notes_on_runs(table, table.cells, results),
         *lacking_notes(table),
-        *_notes_on_numbers(table),
+        *_notes_on_numbers(table, results),
         *_notes_on_verdicts(table, results),
         *table.notes,
     ]
@@ -129,7 +129,9 @@ def cell_block(table: PublishedTable, results: list[CellResult], name: str) -> B
         notes.append("`skewbench rerun ID` trains a stored run again, and compares the two")
     notes += _notes_on_runs(table, [cell], results)
     values = ["published", "ours"] if cell.exact else ["ours"]
-    return Block(f"{table.name}: {cell.name}", ["lr source", "seed", "lr", *values, "ID", "run"], rows, 2, notes)
+    block = Block(f"{table.name}: {cell.name}", ["lr source", "seed", "lr", *values, "ID", "run"], rows, 2, notes)
+    block.warn(warnings(results))
+    return block
 
 
 def judgement_texts(judgement: Judgement, decimals: int = 2) -> dict[str, str]:
@@ -195,13 +197,31 @@ def _block_at_rate(table: PublishedTable, results: list[CellResult], rate: str) 
     title = table.title
     if judgements:
         title += f"; at {RATES[rate]}"
-    return Block(title, header, rows, 2)
+    block = Block(title, header, rows, 2)
+    for result in results:
+        if result.rate == rate:
+            block.warn(warnings([result]), [table.cells.index(result.cell)])
+    return block
 
 
 def outdated_notes(results: list[CellResult]) -> list[str]:
-    """Returns a note if some of the user's runs are outdated."""
+    """Returns notes if some of the user's runs are outdated, or if their cells leave out another version's."""
     outdated = {outcome.name for result in results for outcome in result.runs.values() if outcome.outdated}
-    return [f"outdated: {len(outdated)} of your runs were produced by different sources"] if outdated else []
+    notes = [f"outdated: {len(outdated)} of your runs were produced by different sources"] if outdated else []
+    cells = [result.cell.name for result in results if result.left_out]
+    if cells:
+        notes.append(f"{names.first_few(cells)}: only your latest build counts, without the seeds of other builds")
+    return notes
+
+
+def warnings(results: list[CellResult]) -> list[str]:
+    """Returns the warnings for the CSV of these results."""
+    texts = driver_warnings(outcome.required_run for result in results for outcome in result.runs.values())
+    texts += outdated_notes(results)
+    texts += [f"{verdict.NO_VERDICT}: {reason}" for result in results for reason in result.cell.no_verdict]
+    if any(result.departures for result in results):
+        texts.append(_departures_note(results))
+    return texts
 
 
 def _notes_on_runs(table: PublishedTable, cells: list[PublishedCell], results: list[CellResult]) -> list[str]:
@@ -254,12 +274,14 @@ def _missing_note(table: PublishedTable, missing: list[dict]) -> str:
     return f"{note}. Command: skewbench paper run {table.name}"
 
 
-def _notes_on_numbers(table: PublishedTable) -> list[str]:
+def _notes_on_numbers(table: PublishedTable, results: list[CellResult]) -> list[str]:
     """Says what the paper measured, and what we measure."""
     theirs = [re.sub(r"round \d+", "that round", cell.published["metric"]) for cell in table.cells if cell.published]
+    runs = [outcome.required_run for result in results for outcome in result.runs.values()]
+    ours = [_metric_text(cell, metrics.label(cell.metric, runs)) for cell in table.cells]
     notes = [
         f"published: {unique(theirs, ' / ')}",
-        f"ours: {unique(map(_metric_text, table.cells), ' / ')}; mean ± standard deviation of n seeds",
+        f"ours: {unique(ours, ' / ')}; mean ± standard deviation of n seeds",
     ]
     if table.against:
         notes.append(
@@ -272,8 +294,7 @@ def _notes_on_numbers(table: PublishedTable) -> list[str]:
     return notes
 
 
-def _metric_text(cell: PublishedCell) -> str:
-    label = metrics.label(cell.metric)
+def _metric_text(cell: PublishedCell, label: str) -> str:
     if not cell.is_accuracy:
         return label
     if cell.epoch:

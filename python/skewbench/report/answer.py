@@ -3,29 +3,18 @@
 from __future__ import annotations
 
 import math
-import shlex
 from collections import Counter, defaultdict
 from dataclasses import dataclass
-from typing import NamedTuple
 
 import numpy as np
 
-from skewbench.option_values import KEEP_THE_RATE
-from skewbench.report import methods
-from skewbench.report.result_table import CLOCK_OPTIONS, METRICS, Cell, Grid
-from skewbench.report.sweep_results import SweepResults
+from skewbench.report import methods, tuning
+from skewbench.report.layout import listed
+from skewbench.report.result_table import Cell, Grid
 from skewbench.report.table import OUTDATED_MARK
 from skewbench.results.outcome import Outcome
 
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
-MAX_NAMES = 3  # in a sentence
-# Rows that differ only in these options show the same method.
-NON_METHOD_OPTIONS = {
-    *KEEP_THE_RATE,
-    *CLOCK_OPTIONS,
-    *("workers", "dataset", "shard-order", "epochs", "drop", "absence", "lr", "file"),
-}
-VALIDATION_FRACTION = 0.1  # of the training set, in the suggested tuning command
 
 
 @dataclass
@@ -37,17 +26,11 @@ class Result:
     skew: str
     values: list[float]
     samples: float  # that a run has trained on
+    cases: list[Outcome]
 
     @property
     def mean(self) -> float:
         return float(np.mean(self.values))
-
-
-class Advice(NamedTuple):
-    """A warning, and the shell command that resolves it."""
-
-    text: str
-    command: str
 
 
 def summary(grid: Grid) -> list[str]:
@@ -61,12 +44,14 @@ def summary(grid: Grid) -> list[str]:
         return ["These runs solve different tasks, so their last values do not rank them."]
     hardest = max(results, key=lambda result: (grid.skews.index(result.skew), result.workers))
     compared = [result for result in results if (result.skew, result.workers) == (hardest.skew, hardest.workers)]
-    found = [_ranking(grid, compared)]
+    is_ranked = tuning.may_rank(grid, [case for result in compared for case in result.cases])
+    found = [_ranking(grid, compared) if is_ranked else _span(grid, compared)]
     diverged = _diverged_methods(grid)
     if diverged:  # they may be the worst of all
         found.insert(0, f"{listed(diverged)} diverged. This summary leaves out every setting with a diverged seed.")
     if grid.has_accuracy:
-        found.append(_cost_of_skew(grid, [result for result in results if result.workers == hardest.workers], compared))
+        same_size = [result for result in results if result.workers == hardest.workers]
+        found.append(_cost_of_skew(grid, same_size, compared, is_ranked))
         found.append(_cost_of_workers(grid, [result for result in results if result.skew == hardest.skew]))
     return [text for text in found if text]
 
@@ -101,50 +86,6 @@ def cautions(grid: Grid) -> list[str]:
     return sentences
 
 
-def tuning_advice(sweep: SweepResults, grid: Grid) -> Advice | None:
-    """Returns a warning if the report compares methods at a shared learning rate that is not known to be tuned."""
-    rates = _shared_learning_rates(grid)
-    tuning = sweep.tuning
-    if not rates or not grid.runs or (tuning and tuning.is_tuned):
-        return None
-    text = f"The methods share one learning rate ({listed(rates)}). Tuning it for each can change their order. "
-    if tuning is None:
-        text += "If you have not done so, list the cases in a sweep file, and run:"
-    elif tuning.has_lr_in_grid:
-        text += "Remove lr from each [[grid]], and run:"
-    else:
-        text += "This sweep is untuned. To tune it:"
-
-    command = ["skewbench", "sweep", "tune", tuning.path if tuning else "FILE.toml"]
-    if tuning is None or not tuning.has_table:
-        command += ["--holdout", str(_validation_samples(grid))]
-    return Advice(text, shlex.join(command))
-
-
-def _shared_learning_rates(grid: Grid) -> list[str]:
-    """Returns the learning rates if all methods that meet at a skew and worker count share one."""
-    options = [name for name in grid.varied if name not in NON_METHOD_OPTIONS]
-    rates, compared = defaultdict(set), defaultdict(set)
-    for case in grid.cases:
-        setting = case.options.get("skew"), case.options.get("workers")
-        rates[setting].add(case.options.get("lr"))
-        compared[setting].add(tuple(case.options.get(name) for name in options))
-    shared = [rates[setting] for setting in rates if len(compared[setting]) > 1]
-    if any(len(values) > 1 for values in shared):
-        return []
-    return [rate for rate in grid.values("lr") if {rate} in shared]
-
-
-def _validation_samples(grid: Grid) -> int:
-    if "quadratics" in grid.values("model"):  # they have no test set to protect
-        return 0
-    sizes = []
-    for run in grid.runs:
-        if run.rows["epoch"][-1] > 0:
-            sizes.append(run.rows["samples"][-1] / run.rows["epoch"][-1])
-    return max(1, round(VALIDATION_FRACTION * min(sizes, default=0)))
-
-
 def _has_sorted_labels_on_sparse_graph(case: Outcome) -> bool:
     skew = case.options.get("skew", "")
     is_sorted = skew.startswith("label:") and skew != "label:0" and case.options.get("shard-order") != "random"
@@ -171,7 +112,7 @@ def _results(grid: Grid) -> list[Result]:
             values = cell.accuracies(grid.metric) if grid.has_accuracy else cell.losses()
             if values and np.isfinite(values).all():
                 samples = np.mean([run.rows["samples"][-1] for run in runs])
-                results.append(Result(method, int(runs[0].config["workers"]), skew, values, samples))
+                results.append(Result(method, int(runs[0].config["workers"]), skew, values, samples, cell.cases))
     return results
 
 
@@ -179,7 +120,7 @@ def _ranking(grid: Grid, compared: list[Result]) -> str:
     compared = sorted(compared, key=lambda result: result.mean, reverse=grid.has_accuracy)
     best, last = compared[0], compared[-1]
     opening = _opening(grid, best)
-    whose = f" ({METRICS[grid.metric]})" if grid.has_accuracy and grid.metric != "mean" else ""
+    whose = _whose(grid)
     if _value(grid, best) == _value(grid, last):
         who = _subject([result.method for result in compared], "end")
         quantity = "an accuracy" if grid.has_accuracy else "a loss"
@@ -204,6 +145,18 @@ def _ranking(grid: Grid, compared: list[Result]) -> str:
     return " ".join(sentences)
 
 
+def _span(grid: Grid, compared: list[Result]) -> str:
+    """Describes the results without ranking their methods."""
+    lowest, *_, highest = sorted(compared, key=lambda result: result.mean)
+    values = " to ".join(dict.fromkeys([_value(grid, lowest), _value(grid, highest)]))
+    quantity = "an accuracy" if grid.has_accuracy else "a loss"
+    return f"{_opening(grid, lowest)}the {len(compared)} methods end with {quantity} of {values}{_whose(grid)}."
+
+
+def _whose(grid: Grid) -> str:
+    return f" ({grid.metric_name()})" if grid.has_accuracy and grid.metric != "mean" else ""
+
+
 def _opening(grid: Grid, result: Result) -> str:
     """Returns the words that state a result's skew and workers, such as "On IID data, "."""
     if not grid.has_accuracy and grid.skews == ["iid"]:  # such a task may differ between workers by its own means
@@ -220,7 +173,7 @@ def _value(grid: Grid, result: Result) -> str:
     return f"{round(result.mean, 5):.1f} %" if grid.has_accuracy else f"{result.mean:.4g}"  # rounded as in the tables
 
 
-def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result]) -> str:
+def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result], is_ranked: bool) -> str:
     """Compares each of `hardest` with the same method at the weakest skew of `results`."""
     weakest = min((result.skew for result in results), key=grid.skews.index)
     before = {result.method: result for result in results if result.skew == weakest}
@@ -229,9 +182,13 @@ def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result]) -> s
         return ""
     losses = {after.method: start.mean - after.mean for start, after in pairs}
     names = sorted(losses, key=lambda name: losses[name])
-    robust = [name for name in names if losses[name] < SMALL_LOSS]
+    robust = [name for name in (names if is_ranked else losses) if losses[name] < SMALL_LOSS]
+    workers = f" with {hardest[0].workers} workers" if "workers" in grid.varied else ""
+    opening = f"From {weakest} to {hardest[0].skew}{workers},"
+    if not is_ranked and len(names) > 1 and len(robust) < len(names):
+        return f"{opening} the methods lose {losses[names[0]]:.1f} to {losses[names[-1]]:.1f} points."
     sentences = []
-    if robust != names:
+    if len(robust) < len(names):
         start, worst = max(pairs, key=lambda pair: losses[pair[1].method])
         verb = "loses the most:" if len(names) > 1 else "loses"
         sentences.append(f"{worst.method} {verb} {losses[worst.method]:.1f} points.")
@@ -241,8 +198,7 @@ def _cost_of_skew(grid: Grid, results: list[Result], hardest: list[Result]) -> s
         sentences.append(f"{_subject(robust, 'lose')} less than {SMALL_LOSS:g} points.")
     elif len(names) > 1:
         sentences.append(f"{names[0]} loses the least: {losses[names[0]]:.1f} points.")
-    workers = f" with {hardest[0].workers} workers" if "workers" in grid.varied else ""
-    return f"From {weakest} to {hardest[0].skew}{workers}, {' '.join(sentences)}"
+    return f"{opening} {' '.join(sentences)}"
 
 
 def _cost_of_workers(grid: Grid, results: list[Result]) -> str:
@@ -270,10 +226,3 @@ def _may_be_chance(one: Result, other: Result) -> bool:
     squares = sum(np.var(result.values) * len(result.values) for result in (one, other))
     error = math.sqrt(squares / degrees * (1 / len(one.values) + 1 / len(other.values)))
     return abs(one.mean - other.mean) <= special.stdtrit(degrees, 0.975) * error
-
-
-def listed(names: list[str]) -> str:
-    """Returns "A", "A and B", or "A, B and 5 others"."""
-    if len(names) > MAX_NAMES:
-        names = [*names[: MAX_NAMES - 1], f"{len(names) - MAX_NAMES + 1} others"]
-    return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]

@@ -9,6 +9,8 @@ from skewbench.option_values import NOT_PART_OF_A_CASE
 from skewbench.results import results_file
 from skewbench.results.outcome import Outcome
 
+ORIGIN = ("evaluated_workers", "build", "warning")  # the last columns of a run
+
 
 def evaluation_rows(case: Outcome) -> list[dict]:
     """Returns a row for each evaluation of a case. Values of workers or ranks are averaged."""
@@ -19,12 +21,27 @@ def evaluation_rows(case: Outcome) -> list[dict]:
     columns["seconds_training"] = run.seconds()
     for name, means in sorted(run.recorded_means().items()):
         short_name = name.removeprefix(results_file.METRIC_PREFIX)
-        is_taken = short_name in {*columns, *run.recorded, *case.options, "case", "state"}  # as "precision" is
+        is_taken = short_name in {*columns, *run.recorded, *case.options, "case", "state", *ORIGIN}  # as "precision" is
         columns[name if is_taken else short_name] = means
     columns[results_file.CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
     options = {name: case.options[name] for name in sorted(case.options.keys() - NOT_PART_OF_A_CASE)}
     identity = {"case": case.case, "state": case.state, **options, "mean_route_taken": run.mean_route}
-    return [identity | dict(zip(columns, numbers)) for numbers in zip(*columns.values())]
+    origin = dict(zip(ORIGIN, [run.worker_counts[0], run.environment.get("build", ""), "; ".join(warnings(case))]))
+    return [identity | dict(zip(columns, numbers)) | origin for numbers in zip(*columns.values())]
+
+
+def warnings(case: Outcome) -> list[str]:
+    """Returns what a reader of a case's rows must know, beyond its state."""
+    run = case.required_run
+    texts = [run.environment.get("warning", "")]
+    evaluated, workers = run.worker_counts
+    if evaluated < workers:
+        texts.append(f"accuracy_worst is the worst of {evaluated} evaluated workers, not of all {workers}")
+    if case.outdated and case.state != "OUTDATED":
+        texts.append("outdated: made by different code")
+    if run.oversubscribed:
+        texts.append("more ranks than cores, so the measured times are unreliable")
+    return list(filter(None, texts))
 
 
 def write_csv(cases: list[Outcome], path: Path | str) -> None:

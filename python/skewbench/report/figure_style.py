@@ -23,6 +23,8 @@ warnings.filterwarnings("ignore", r"Glyph \d+ .*missing from|Matplotlib currentl
 import matplotlib.pyplot as plt  # noqa: E402
 from matplotlib import axis, colors, patches, ticker, transforms  # noqa: E402, F401
 
+from skewbench import atomic_file  # noqa: E402
+
 plt.rcdefaults()  # a matplotlibrc in the current folder has been read anyway
 
 INK, QUIET = "#24292f", "#8c959f"  # the report replaces both by its own text colours, light or dark
@@ -241,5 +243,6 @@ def save(figure: plt.Figure, *files: Path | str, margin: float = 0.1) -> None:
     """Writes a figure to SVG, PDF or PNG files, and closes it. The same figure gives the same bytes."""
     box = tight_box(figure).padded(margin)  # measured once for all files
     for file in files:
-        figure.savefig(file, bbox_inches=box, **FILE_OPTIONS.get(Path(file).suffix, {}))
+        with atomic_file.writing(Path(file), overwrite=True) as partial:
+            figure.savefig(partial, bbox_inches=box, **FILE_OPTIONS.get(Path(file).suffix, {}))
     plt.close(figure)

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import numpy as np
 
-from skewbench import Error, file_checksum
-from skewbench.report import curves, figure_style, findings_report, methods, speed_up, table, worker_graphs
+from skewbench import Error
+from skewbench.report import curves, figure_style, findings_report, methods, speed_up, table, tuning, worker_graphs
 from skewbench.report.curves import Curve, Quantity
 from skewbench.report.figure_style import QUIET, LineEnd, patches, plt, ticker, transforms
 from skewbench.report.findings import Claim
-from skewbench.report.result_table import CLOCKS, METRICS, Grid, count_range
+from skewbench.report.result_table import CLOCKS, Grid, count_range
 from skewbench.results.input_names import stated_skew, stated_topology
 from skewbench.results.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS, Run
 from skewbench.results.stored import StoredRun
@@ -27,7 +27,6 @@ FLOAT_ROUNDING = 1e-4
 DOUBLE_ROUNDING = 1e-12
 DOUBLE_MODELS = ("quadratics", "pca")
 PARTICIPATION = {SHARE, STALENESS, "samples_seen", "rounds"}  # recorded values for which participation() stands
-DRAWN = ".drawn"  # in a folder of figures: a line "CHECKSUM NAME" for each file of the last report
 MAX_GRAPHS = 8
 GRAPHS_IN_A_ROW = 4
 MAX_BARS = 50  # in a panel; more values are drawn as dots
@@ -58,29 +57,16 @@ def draw_figures(
 def save_drawings(
     named: Iterator[tuple[str, Drawing | None]], folder: Path, formats: Sequence[str] = ()
 ) -> dict[str, Drawing]:
-    """Runs a generator of drawings in the common style, and saves them in place of the folder's earlier figures."""
+    """Runs a generator of drawings in the common style, and saves them."""
     folder.mkdir(parents=True, exist_ok=True)
-    _remove_earlier_figures(folder)
     drawings = {}
-    with plt.rc_context(figure_style.STYLE), open(folder / DRAWN, "w", buffering=1, encoding="utf-8") as drawn:
+    with plt.rc_context(figure_style.STYLE):
         for name, drawing in named:
             if drawing is not None:
                 files = [folder / f"{name}.{kind}" for kind in sorted({"svg", *formats})]
                 figure_style.save(drawing.figure, *files)
-                drawn.writelines(f"{file_checksum.checksum(str(file))} {file.name}\n" for file in files)
                 drawings[name] = drawing
     return drawings
-
-
-def _remove_earlier_figures(folder: Path) -> None:
-    """Files that the user has added or edited stay."""
-    if not (folder / DRAWN).exists():
-        return
-    for line in (folder / DRAWN).read_text(encoding="utf-8", errors="replace").splitlines():
-        checksum, _, name = line.partition(" ")
-        file = folder / Path(name).name
-        if file.is_file() and file_checksum.checksum(str(file)) == checksum:
-            file.unlink(missing_ok=True)
 
 
 def _drawings(grid: Grid, claim: Claim | None = None) -> Iterator[tuple[str, Drawing | None]]:
@@ -106,7 +92,7 @@ def _has_other_values(run: Run) -> bool:
 def _accuracy(grid: Grid) -> Quantity:
     label = "test accuracy (%)"
     if grid.metric != "mean":
-        label += f"\n{METRICS[grid.metric]}"
+        label += f"\n{grid.metric_name()}"
     return Quantity(label, lambda run: run.accuracy_percent(grid.metric))
 
 
@@ -132,7 +118,7 @@ def _has_sent_nothing(curve: Curve) -> bool:
 def _progress(grid: Grid, across: Quantity, name: str, remark: str = "") -> Drawing | None:
     """Draws the accuracy, or the loss if the task has no classes."""
     if grid.has_accuracy:
-        title, up, caption = "Accuracy", _accuracy(grid), f"Test accuracy ({METRICS[grid.metric]})."
+        title, up, caption = "Accuracy", _accuracy(grid), f"Test accuracy ({grid.metric_name()})."
     else:
         is_negative = any((run.rows["loss_of_average"] < 0).any() for run in grid.runs)  # as a log-likelihood may be
         up = Quantity("loss", lambda run: run.rows["loss_of_average"], log=not is_negative)
@@ -356,7 +342,7 @@ def by_skew(grid: Grid) -> Drawing | None:
         panel.set_xlabel("skew, mild to strong")
     _name_last_values(panels[columns - 1], lines, accuracy)
 
-    caption = f"Test accuracy ({METRICS[grid.metric]}) at the last evaluation. {_last_values_caption(grid, lines)}"
+    caption = f"Test accuracy ({grid.metric_name()}) at the last evaluation. {_last_values_caption(grid, lines)}"
     distances = [f"{distance:.2f} for {skew}" for skew in skews if (distance := grid.label_skew(skew)) is not None]
     if distances:
         caption += f" The mean total variation distance of a worker's classes from all data is {', '.join(distances)}."
@@ -378,6 +364,8 @@ def points_lost(grid: Grid) -> Drawing | None:
         return None
 
     names = [end.name for end in _line_ends(lines, accuracy)]
+    if not tuning.is_ranked(grid):
+        names.sort()
     skews = [skew for skew in grid.skews if any(curve.skew == skew for curve in lines)]
     counts = sorted({curve.workers for curve in lines})
     figure, panels, _ = _skew_panels(skews, counts, min_width=1, height=0.28 * len(names))
@@ -404,7 +392,7 @@ def points_lost(grid: Grid) -> Drawing | None:
     )
 
     caption = (
-        f"Test accuracy ({METRICS[grid.metric]}) on IID data minus that at each skew, in percentage points. "
+        f"Test accuracy ({grid.metric_name()}) on IID data minus that at each skew, in percentage points. "
         "Both are means over the finished seeds of the same method and number of workers. A negative number is a gain."
     )
     if any(curve.cell.diverged for curve in lines):
@@ -444,7 +432,7 @@ def by_workers(grid: Grid) -> Drawing | None:
 
     caption = f"Values at the last evaluation. {_last_values_caption(grid, lines)} "
     if grid.has_accuracy:
-        caption += f"The accuracy is that of the {METRICS[grid.metric]}. "
+        caption += f"The accuracy is that of the {grid.metric_name()}. "
     return Drawing(figure, "Scaling with the number of workers", caption + _time_caption(grid))
 
 

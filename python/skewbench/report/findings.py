@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 import numpy as np
@@ -16,7 +16,7 @@ from skewbench.report import metrics
 from skewbench.report.intervals import Interval, mean_interval
 from skewbench.results import user_code
 from skewbench.results.outcome import UNSTATED, Outcome
-from skewbench.results.results_file import CLOCK, OLD_CLOCK, SUBOPTIMALITY
+from skewbench.results.results_file import CLOCK, OLD_CLOCK, SUBOPTIMALITY, Run
 from skewbench.results.stored import StoredRun
 from skewbench.toml_file import as_list, combinations
 
@@ -103,8 +103,10 @@ class Finding:
         names = {user_code.without_versions(file) for file in files}
         if len(names) < len(files):  # without the driver, every version of a file matches its cases
             return Effect(INCONCLUSIVE, len(seeds), reason="the runs differ in the version of your file")
-        if user_code.ambiguous_versions(runs):
-            return Effect(INCONCLUSIVE, len(seeds), reason="the runs differ in your modules or data")
+        ambiguous = user_code.ambiguous_versions(runs)
+        if ambiguous:
+            what = "their build" if all(user_code.BUILD in key for key in ambiguous) else "your modules or data"
+            return Effect(INCONCLUSIVE, len(seeds), reason=f"the runs differ in {what}")
         if self.metric == CLOCK and any(run.has_old_clock for run in runs):
             return Effect(INCONCLUSIVE, len(seeds), reason=f"some runs were {OLD_CLOCK}")
         is_thinned = any(isinstance(run, StoredRun) and not math.isnan(run.lowest_loss) for run in runs)
@@ -113,12 +115,26 @@ class Finding:
         name = self.metric if self.target is None else f"{self.metric}@{self.target:g}"
         effects = []
         for variant, terms in self.variants:
-            effect = self._effect(_values(terms, seeds, name), _values(terms, seeds, self.metric))
+            effect = self._effect_within_ranges(terms, seeds, name)
             effects.append(replace(effect, variant=variant))
         worst = max(effects, key=self._worst_case_key)
         if len(seeds) < self.seeds:
             return replace(worst, verdict=INCONCLUSIVE)
         return worst
+
+    def _effect_within_ranges(self, terms: list[dict], seeds: list[str], name: str) -> Effect:
+        """A cost to a target is a range. A verdict must hold wherever in their ranges the terms lie."""
+        at_the_end = _values(terms, seeds, self.metric, metrics.metric_value)
+        high = _values(terms, seeds, name, metrics.metric_value)
+        effect = self._effect(high, at_the_end)
+        if self.target is None or effect.reason or effect.verdict == INCONCLUSIVE:
+            return effect
+        low = _values(terms, seeds, name, metrics.lowest_value)
+        smaller_weakens = ((self.signs > 0) == self.is_above) == (effect.verdict == SUPPORTED)
+        weakest = self._effect(np.where(smaller_weakens[:, None], low, high), at_the_end)
+        if weakest.verdict == effect.verdict:
+            return effect
+        return Effect(INCONCLUSIVE, len(seeds), reason="the evaluations are too far apart; lower eval-every")
 
     def _worst_case_key(self, effect: Effect) -> tuple[int, float]:
         middle = effect.interval.middle
@@ -195,11 +211,11 @@ def _term(cases: list[Outcome], selection: dict, where: str) -> dict[str, list[O
     return by_seed
 
 
-def _values(terms: list[dict], seeds: list[str], metric: str) -> np.ndarray:
+def _values(terms: list[dict], seeds: list[str], metric: str, value: Callable[[Run, str], float]) -> np.ndarray:
     values = np.empty((len(terms), len(seeds)))
     for row, term in enumerate(terms):
         for column, seed in enumerate(seeds):
-            values[row, column] = np.min([metrics.metric_value(case.required_run, metric) for case in term[seed]])
+            values[row, column] = np.min([value(case.required_run, metric) for case in term[seed]])
     return values
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from skewbench.report import layout, metrics
 from skewbench.report.findings import INCONCLUSIVE, NOT_SUPPORTED, SUPPORTED, Claim, Finding, is_usable
 from skewbench.report.layout import unique
-from skewbench.report.result_table import sampling_notes
+from skewbench.report.result_table import driver_warnings, sampling_notes
 from skewbench.results.outcome import OWN_MODELS
 from skewbench.results.stored import StoredRun
 
@@ -32,7 +32,10 @@ def render(claim: Claim, format: str = "text") -> str:
         return _as_text(claim)
     if format == "csv":
         rows = [[*_as_row(one), scope_text(one), effect_text(one)] for one in claim.findings]
-        return layout.as_csv(layout.Block("", [*HEADER, "runs", "calculation"], rows))
+        table = layout.Block("", [*HEADER, "runs", "calculation"], rows)
+        for row, finding in enumerate(claim.findings):
+            table.warn(_run_notes(claim, [finding]), [row])
+        return layout.as_csv(table)
     return layout.render(block(claim), format)
 
 
@@ -82,18 +85,24 @@ def _interval_texts(finding: Finding) -> list[str]:
 
 
 def _measure_text(finding: Finding) -> str:
+    label = metrics.label(finding.metric, [case.run for case in finding.cases if case.run])
     if finding.target is None:
-        return metrics.label(finding.metric)
+        return label
     is_distance = finding.cases[0].options.get("dataset", "").startswith(OWN_MODELS)  # from the lowest loss
     unit = "" if is_distance else " %"
-    return f"{metrics.label(finding.metric)} until {finding.target:g}{unit}"
+    return f"{label} until {finding.target:g}{unit}"
 
 
 def _notes(claim: Claim) -> list[str]:
-    cases = {id(case): case for finding in claim.findings for case in finding.cases}.values()
-    runs = [case.required_run for case in cases if is_usable(case)]
-    sampled = [case.options for case in cases if "eval-workers" in case.options]
+    sampled = [case.options for finding in claim.findings for case in finding.cases if "eval-workers" in case.options]
     notes = sampling_notes((int(options["eval-workers"]), int(options["workers"])) for options in sampled)
+    return notes + _run_notes(claim, claim.findings)
+
+
+def _run_notes(claim: Claim, findings: list[Finding]) -> list[str]:
+    cases = {id(case): case for finding in findings for case in finding.cases}.values()
+    runs = [case.required_run for case in cases if is_usable(case)]
+    notes = [f"WARNING: {warning}" for warning in driver_warnings(runs)]
     diverged = sum(run.diverged for run in runs)
     if diverged:
         notes.append(f"{diverged} of {len(cases)} runs diverged, and count at chance level")

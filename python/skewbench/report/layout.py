@@ -19,6 +19,7 @@ import rich.table
 
 WIDTH = 80
 FORMATS = ("text", "markdown", "latex", "csv")  # what commands offer as --format
+MAX_NAMES = 3  # in a sentence
 GAP = 2  # spaces between two columns of text
 TIME_UNITS = {"s": 1, "ms": 1e-3, "us": 1e-6}
 
@@ -84,6 +85,14 @@ class Block:
     notes: list[str] = field(default_factory=list)
     best: set[tuple[int, int]] = field(default_factory=set)  # (row, column) of the cells that LaTeX sets in bold
     name: str = ""  # for the LaTeX label; the default is the title
+    # CSV has no notes. It has a last column with these warnings, by row, and these headers where notes explain one.
+    warnings: dict[int, list[str]] = field(default_factory=dict)
+    csv_headers: dict[str, str] = field(default_factory=dict)
+
+    def warn(self, texts: Iterable[str], rows: Iterable[int] | None = None) -> None:
+        """Adds warnings to the CSV of some rows, or of all."""
+        for text, row in itertools.product(texts, range(len(self.rows)) if rows is None else rows):
+            self.warnings.setdefault(row, []).append(text)
 
     def groups(self) -> list[tuple[str, int]]:
         """Returns the shared headings with the number of columns below each, or nothing if there are none."""
@@ -98,7 +107,7 @@ class Block:
 
 
 def render(block: Block, format: str = "text") -> str:
-    """Returns the table in one of FORMATS, without a final newline. CSV has no title and no notes."""
+    """Returns the table in one of FORMATS, without a final newline. CSV has warnings, but no title or notes."""
     renderers: dict[str, Callable[[Block], str]] = {
         "text": as_text,
         "markdown": as_markdown,
@@ -139,6 +148,13 @@ def time_text(seconds: float) -> str:
 def unique(texts: Iterable[str], separator: str = ", ") -> str:
     """Joins texts in their order, each one once."""
     return separator.join(dict.fromkeys(texts))
+
+
+def listed(names: list[str]) -> str:
+    """Returns "A", "A and B", or "A, B and 5 others"."""
+    if len(names) > MAX_NAMES:
+        names = [*names[: MAX_NAMES - 1], f"{len(names) - MAX_NAMES + 1} others"]
+    return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]
 
 
 def wrap(text: str, head: str = "", width: int = WIDTH) -> str:
@@ -276,7 +292,11 @@ def _latex_row(block: Block, row: int) -> str:
 
 
 def as_csv(block: Block) -> str:
-    """Returns the header and the rows."""
+    """Returns the header and the rows, with a last column `warning` if any row has one."""
+    header, rows = [block.csv_headers.get(name, name) for name in block.header], block.rows
+    if block.warnings:
+        header.append("warning")
+        rows = [[*row, unique(block.warnings.get(index, []), "; ")] for index, row in enumerate(rows)]
     output = io.StringIO()
-    csv.writer(output, lineterminator="\n").writerows([block.header, *block.rows])
+    csv.writer(output, lineterminator="\n").writerows([header, *rows])
     return output.getvalue().removesuffix("\n")

@@ -112,6 +112,6 @@ def _option_text(option: str, value: str) -> str:
         return value.replace("steps", " steps")
     if option == "shard-order":
         return "random order" if value == "random" else value
-    if option == "codec":
+    if option in ("codec", "sources"):
         return value
     return f"{option} {value}"

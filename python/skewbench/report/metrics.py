@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from skewbench import Error
 from skewbench.names import unknown
+from skewbench.report import cost_range
+from skewbench.report.result_table import sample_size
+from skewbench.results.stored import StoredRun
 
 if TYPE_CHECKING:
     from skewbench.results.results_file import Run
@@ -28,11 +32,14 @@ LABELS = {
     "virtual_seconds": "simulated seconds",
     "steps": "steps",
 }
+COSTS = ("payload", "payload_up", "virtual_seconds", "steps")
 
 
-def label(name: str) -> str:
-    """Returns a metric in words, without its target."""
+def label(name: str, runs: Iterable[Run] = ()) -> str:
+    """Returns a metric of these runs in words, without its target."""
     metric = name.partition("@")[0]
+    if metric == "worst" and (size := sample_size(runs)):
+        return f"accuracy in % of the worst of {size} workers"
     return LABELS.get(metric, metric.replace("_", " "))
 
 
@@ -100,6 +107,17 @@ def metric_value(run: Run, name: str, last: int = 1, epoch: float | None = None)
     if metric == "worst" and count > 1:
         return float(run.worst_to_end()[-count])
     return float(np.mean(values[-count:]))
+
+
+def lowest_value(run: Run, name: str) -> float:
+    """Returns the lower end of the range of one of COSTS at a target. Any other name gives metric_value()."""
+    metric, _, target = name.partition("@")
+    value = metric_value(run, name)
+    is_thinned = isinstance(run, StoredRun) and not math.isnan(run.lowest_loss)  # it lacks the previous evaluation
+    if not target or metric not in COSTS or math.isinf(value) or is_thinned:
+        return value
+    previous, _ = cost_range.ends(run.rows["step"], int(np.argmax(_has_reached(run, target))))
+    return float(curve(run, metric)[previous])
 
 
 def _has_reached(run: Run, target: str) -> np.ndarray:

@@ -9,7 +9,17 @@ from pathlib import Path
 import jinja2
 
 from skewbench import paths
-from skewbench.report import answer, evaluations, figure_style, figures, findings_report, layout, table
+from skewbench.report import (
+    answer,
+    evaluations,
+    figure_style,
+    figures,
+    findings_report,
+    layout,
+    report_folder,
+    table,
+    tuning,
+)
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.report.result_table import METRICS, Grid
 from skewbench.report.sweep_results import SweepResults
@@ -26,24 +36,25 @@ def write(
 
     The first of `blocks` is the main table. Figures are written as SVG, and in the other `formats`.
     """
-    drawings = figures.draw_figures(grid, folder / "figures", sweep.claim, formats)
-    evaluations.write_csv(sweep.cases, folder / "evaluations.csv")
-    write_page(
-        "report/templates/report.html",
-        folder,
-        drawings,
-        title=sweep.name,
-        sweep=sweep,
-        summary=answer.summary(grid),
-        cautions=answer.cautions(grid),
-        tuning=answer.tuning_advice(sweep, grid),
-        task=_task_text(grid),
-        settings=[*table.heading(sweep, grid), table.clock_description(grid)],
-        blocks=blocks,
-        findings=findings_report,
-        facts=_facts,
-        state_text=state_text,
-    )
+    with report_folder.replacing(folder) as draft:
+        drawings = figures.draw_figures(grid, draft / "figures", sweep.claim, formats)
+        evaluations.write_csv(sweep.cases, draft / "evaluations.csv")
+        write_page(
+            "report/templates/report.html",
+            draft,
+            drawings,
+            title=sweep.name,
+            sweep=sweep,
+            summary=answer.summary(grid),
+            cautions=answer.cautions(grid),
+            tuning=tuning.advice(sweep, grid),
+            task=_task_text(grid),
+            settings=[*table.heading(sweep, grid), table.clock_description(grid)],
+            blocks=blocks,
+            findings=findings_report,
+            facts=_facts,
+            state_text=state_text,
+        )
 
 
 def write_page(template: str, folder: Path, drawings: dict[str, figures.Drawing], **values: object) -> None:
@@ -56,9 +67,9 @@ def write_page(template: str, folder: Path, drawings: dict[str, figures.Drawing]
 def _task_text(grid: Grid) -> str:
     """Says in one sentence what was trained."""
     models, datasets, lengths = grid.values("model"), grid.values("dataset"), grid.values("epochs")
-    text = f"The runs train {answer.listed(models)}" if len(grid.cases) > 1 else f"The run trains {models[0]}"
+    text = f"The runs train {layout.listed(models)}" if len(grid.cases) > 1 else f"The run trains {models[0]}"
     if datasets not in (["own"], models):
-        text += f" on {answer.listed(datasets)}"
+        text += f" on {layout.listed(datasets)}"
     if len(lengths) == 1:
         length = lengths[0].replace("steps", " steps") if "steps" in lengths[0] else f"{lengths[0]} epochs"
         text += " for 1 epoch" if lengths == ["1"] else f" for {length}"
@@ -86,7 +97,8 @@ def _facts(case: Outcome) -> dict[str, str]:
         return facts
     facts |= {"file": run.path.name, "started": run.started, "ended": run.ended}
     if run.evaluations:
-        facts |= {name: f"{run.accuracy_percent(metric)[-1]:.2f} %" for metric, name in METRICS.items()}
+        names = METRICS | {"worst": Grid([case]).metric_name("worst")}
+        facts |= {name: f"{run.accuracy_percent(metric)[-1]:.2f} %" for metric, name in names.items()}
         facts["payload per worker"] = bytes_text(run.payload_per_worker()[-1])
         facts["wire bytes per worker"] = bytes_text(run.rows["wire_bytes"][-1].mean())
         facts["training time"] = time_text(run.seconds()[-1])

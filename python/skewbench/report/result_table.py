@@ -12,8 +12,10 @@ import numpy as np
 
 from skewbench.file_names import LAUNCH
 from skewbench.option_values import NOT_PART_OF_A_CASE
+from skewbench.report import cost_range
+from skewbench.report.cost_range import Range
 from skewbench.report.layout import bytes_text, time_text
-from skewbench.results.outcome import STATES, Outcome, state_text
+from skewbench.results.outcome import CHOSEN_BY_CASE, STATES, Outcome, state_text
 from skewbench.results.results_file import Run
 
 METRICS = {
@@ -123,13 +125,13 @@ class Cell:
         sent = self.payloads()
         return bytes_text(float(np.mean(sent))) if sent else "-"
 
-    def costs(self, target: float, cost: str) -> list[float]:
-        """Returns each finished run's cost for cost_text(), or infinity. Bytes on a star are up plus down."""
-        values = []
-        for run in self.finished:
-            is_reached = np.any(run.accuracy_percent() >= target)
-            values.append(float(np.sum(_cost_at_target(run, target, cost))) if is_reached else math.inf)
-        return values
+    def cost_range(self, target: float, cost: str) -> Range | None:
+        """Returns the range of cost_text(), or None if it has no number. Bytes on a star are up plus down."""
+        runs = self.finished
+        if not runs or not all(np.any(run.accuracy_percent() >= target) for run in runs):
+            return None
+        mean = np.mean([_cost_at_target(run, target, cost) for run in runs], axis=0)
+        return Range(*mean.reshape(2, -1).sum(axis=1)) if np.isfinite(mean).all() else None
 
     def losses(self) -> list[float]:
         """Returns the last loss of the averaged model in each finished run."""
@@ -152,12 +154,10 @@ class Cell:
             return f"reached by {len(reached)} of {len(self.finished)}"
 
         mean = np.mean([_cost_at_target(run, target, cost) for run in reached], axis=0)
-        if cost in CLOCKS:
-            text = time_text(mean)
-        elif np.ndim(mean) == 0:
-            text = bytes_text(mean)
+        if mean.ndim == 1:
+            text = Range(*mean).text(time_text if cost in CLOCKS else bytes_text)
         else:
-            text = f"↑{bytes_text(mean[0])} ↓{bytes_text(mean[1])}"
+            text = f"↑{Range(*mean[:, 0]).text(bytes_text)} ↓{Range(*mean[:, 1]).text(bytes_text)}"
         if cost == "measured" and any(run.oversubscribed for run in reached):
             text += "*"
         return text
@@ -169,14 +169,14 @@ class Cell:
 
 
 def _cost_at_target(run: Run, target: float, cost: str) -> np.ndarray:
-    """Returns the cost at the first evaluation that reaches the target. Bytes on a star are [up, down]."""
-    evaluation = np.argmax(run.accuracy_percent() >= target)
+    """Returns the cost at both ends of its range. Bytes on a star are [up, down] at each."""
+    ends = cost_range.ends(run.rows["step"], int(np.argmax(run.accuracy_percent() >= target)))
     if cost in CLOCKS:
-        return run.seconds(cost)[evaluation]
+        return np.where(run.rows["step"][ends] > 0, run.seconds(cost)[ends], 0)
     up_and_down = run.payload_up_and_down()
     if up_and_down is not None:
-        return up_and_down[evaluation]
-    return run.payload_per_worker()[evaluation]
+        return up_and_down[ends]
+    return run.payload_per_worker()[ends]
 
 
 @dataclass
@@ -202,9 +202,11 @@ class Grid:
         self.skews = sorted({case.options.get("skew", "") for case in self.cases}, key=self._skew_order)
 
         names = _row_options(self.cases)
+        # These differ between the cases, but not within a cell, and are not among the options of a row.
+        self.chosen = [name for name in CHOSEN_BY_CASE if name not in names and len(self.values(name)) > 1]
         rows: dict[tuple, Row] = {}
         for case in self.cases:
-            options = {name: _row_value(case, name) for name in names}
+            options = {name: case.options.get(name, "") for name in names}
             row = rows.setdefault(tuple(map(_natural, options.values())), Row(options, {}))
             row.cells.setdefault(case.options.get("skew", ""), Cell([])).cases.append(case)
         self.rows = [rows[key] for key in sorted(rows)]
@@ -245,6 +247,12 @@ class Grid:
     def own_score_names(self) -> list[str]:
         """The values that runs with --eval-own have recorded."""
         return sorted({name for run in self.runs for name in run.own_score_names})
+
+    def metric_name(self, metric: str | None = None) -> str:
+        """Returns a key of METRICS in words, by default the grid's. The worst of a sample is "worst of 64"."""
+        metric = metric or self.metric
+        size = sample_size(self.runs) if metric == "worst" else ""
+        return f"worst of {size}" if size else METRICS[metric]
 
     def values(self, option: str) -> list[str]:
         """Returns the distinct values of an option, in order."""
@@ -292,11 +300,6 @@ class Grid:
         return family != "iid", 1.0 if measured is None else measured, family, strength, argument
 
 
-def _row_value(case: Outcome, option: str) -> str:
-    """Returns the value of an option. Runs from before --shard-order existed were sequential."""
-    return case.options.get(option, "sequential" if option == "shard-order" else "")
-
-
 def _row_options(cases: list[Outcome]) -> list[str]:
     """Returns MAIN_OPTIONS, and the other options that vary among the cases that have them."""
     values = defaultdict(set)
@@ -317,13 +320,17 @@ def _row_options(cases: list[Outcome]) -> list[str]:
     options = [*MAIN_OPTIONS, *sorted(varied, key=lambda name: (name != "workers", name))]
 
     def combinations(*names: str) -> int:
-        return len({tuple(_row_value(case, name) for name in names) for case in cases})
+        return len({tuple(case.options.get(name, "") for name in names) for case in cases})
 
-    # A learning rate that is tuned for each cell would put each cell in its own row.
-    others = [name for name in options if name != "lr"]
-    one_rate_per_cell = combinations(*others, "skew") == combinations(*options, "skew")
-    if one_rate_per_cell and combinations(*others) < combinations(*options):
-        return others
+    # A value that is tuned or chosen for each cell would put each cell in its own row.
+    # What the driver has chosen follows from the other options, so it needs no column either.
+    for name in (*CHOSEN_BY_CASE, "lr"):
+        others = [other for other in options if other != name]
+        if others == options or combinations(*others, "skew") < combinations(*options, "skew"):
+            continue
+        is_default = name != "lr" and not any(case.states(name) for case in cases)
+        if is_default or combinations(*others) < combinations(*options):
+            options = others
     return options
 
 
@@ -346,6 +353,18 @@ def sampling_notes(counts: Iterable[tuple[int, int]]) -> list[str]:
     """Returns a note if some workers were not evaluated. `counts` holds (evaluated workers, workers) of each run."""
     parts = [f"{evaluated} of {workers}" for evaluated, workers in sorted(set(counts)) if evaluated < workers]
     return [f"only a sample of the workers was evaluated: {', '.join(parts)}"] if parts else []
+
+
+def sample_size(runs: Iterable[Run]) -> str:
+    """Returns how many workers the runs evaluated, as count_range() does, or "" if each evaluated all of them."""
+    counts = {run.worker_counts for run in runs}
+    is_sampled = any(evaluated < workers for evaluated, workers in counts)
+    return count_range(evaluated for evaluated, _ in counts) if is_sampled else ""
+
+
+def driver_warnings(runs: Iterable[Run]) -> list[str]:
+    """Returns the distinct warnings that the driver has recorded in these runs."""
+    return sorted({run.environment.get("warning", "") for run in runs} - {""})
 
 
 def count_range(counts: Iterable[int]) -> str:

@@ -9,13 +9,14 @@ import numpy as np
 
 from skewbench.report import methods
 from skewbench.report.layout import Block, time_text
-from skewbench.report.result_table import Grid
+from skewbench.report.result_table import Grid, driver_warnings
 
 KINDS = {"strong": "fixed number of workers", "weak": "fixed workers per rank"}
 DEFINITION = (
     "Speed-up is throughput without evaluation, relative to the fewest ranks. Efficiency is the fraction of ideal."
 )
 OVERSUBSCRIBED = "*: more ranks than cores, so this time is unreliable"
+DISTURBED = "above 100 %: the run on the fewest ranks was disturbed or outgrew a cache; repeat it"
 
 
 @dataclass
@@ -104,7 +105,8 @@ def _description(point: Throughput, kind: str) -> tuple[str, ...]:
 
 def block(grid: Grid) -> Block:
     """Returns the table of all series."""
-    rows, notes = [], []
+    rows: list[list[str]] = []
+    notes, disturbed = [], []
     for series in all_series(grid):
         notes.append(f"{series.kind} scaling: {KINDS[series.kind]}")
         for point in series.points:
@@ -119,7 +121,12 @@ def block(grid: Grid) -> Block:
                 notes.append(OVERSUBSCRIBED)
             numbers = [text + point.seed_mark for text in numbers]
             if series.efficiency(point) > 105:
-                notes.append("above 100 %: the run on the fewest ranks was disturbed or outgrew a cache; repeat it")
+                notes.append(DISTURBED)
+                disturbed.append(len(rows))
             rows.append([f"{series.kind}, {series.name}", str(point.ranks), *numbers])
     header = ["scaling", "ranks", "step", "samples/s", "speed-up", "efficiency"]
-    return Block("Speed-up by ranks", header, rows, notes=[DEFINITION, *dict.fromkeys(notes), *grid.seed_notes()])
+    table = Block("Speed-up by ranks", header, rows, notes=[DEFINITION, *dict.fromkeys(notes), *grid.seed_notes()])
+    table.warn([OVERSUBSCRIBED], [index for index, row in enumerate(rows) if "*" in row[-1]])
+    table.warn([DISTURBED], disturbed)
+    table.warn(driver_warnings(grid.runs))
+    return table

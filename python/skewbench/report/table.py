@@ -12,7 +12,8 @@ from typing import NamedTuple
 import numpy as np
 
 from skewbench.names import first_few
-from skewbench.report import methods, speed_up
+from skewbench.report import cost_range, methods, speed_up, tuning
+from skewbench.report.cost_range import Range
 from skewbench.report.layout import Block, bytes_text
 from skewbench.report.result_table import (
     CLOCKS,
@@ -21,19 +22,22 @@ from skewbench.report.result_table import (
     Grid,
     Row,
     count_range,
+    driver_warnings,
     number,
+    sample_size,
     sampling_notes,
     tally,
     worst_state,
 )
 from skewbench.report.sweep_results import SweepResults
 from skewbench.results import stored, user_code
-from skewbench.results.outcome import state_text
+from skewbench.results.outcome import CHOSEN_BY_CASE, state_text
 from skewbench.results.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
 
 DEFAULT_TARGET = 80.0  # percent
 OUTDATED_MARK = "‡"
 NO_CASE = "·"
+UNFINISHED = "(in brackets): not finished, the latest evaluation so far"
 MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")
 SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
 ROUTES = {"ring": "around a ring", "tree": "along a tree", "direct": "directly", "fastest": "by the fastest route"}
@@ -47,6 +51,7 @@ class Column(NamedTuple):
     text: CellText
     values: Callable[[Cell], list[float]] | None = None  # one for each seed; None if the cells cannot be ranked
     higher_is_better: bool = False
+    ranges: Callable[[Cell], Range | None] | None = None  # in place of `values`, for a cost to a target
 
 
 PAYLOAD = Column(Cell.payload_text, Cell.payloads)
@@ -157,7 +162,7 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
         metrics = ["mean", "worst", "average"]
         if grid.metric in ("top5", "worst_class"):
             metrics.append(grid.metric)
-        columns = {METRICS[metric]: _accuracy_column(grid, metric) for metric in metrics}
+        columns = {grid.metric_name(metric): _accuracy_column(grid, metric) for metric in metrics}
         name, main = "accuracy", _block(grid, "Accuracy in %", columns)
     else:
         loss = Column(Cell.loss_text, None if grid.stops_at_target else Cell.losses)
@@ -171,6 +176,7 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
         blocks |= _other_blocks(grid)
     for name, block in blocks.items():
         block.name = f"{sweep.name} {name}"
+        block.warn(sweep.problems)
     return blocks
 
 
@@ -225,19 +231,53 @@ def _other_blocks(grid: Grid) -> dict[str, Block]:
 
 
 def brief_block(sweep: SweepResults, grid: Grid) -> Block:
-    """Returns a sweep in one table, the best method first: accuracies, the worst worker, and the bytes sent."""
+    """Returns a sweep in one table, the best method first if there is one: accuracies, and the bytes sent."""
     strongest = grid.skews[-1]
     labels = ["workers"] if "workers" in grid.varied else []
-    rows = _best_first(grid)
-    block = Block(f"Accuracy in % ({METRICS[grid.metric]})", ["method", *labels], [], 1 + len(labels), name=sweep.name)
+    rows = _best_first(grid) if tuning.is_ranked(grid) else grid.rows
+    block = Block(f"Accuracy in % ({grid.metric_name()})", ["method", *labels], [], 1 + len(labels), name=sweep.name)
     for row in rows:
         block.rows.append([methods.label(grid, row), *(row.options[option] for option in labels)])
     for skew in grid.skews:
         _add_column(block, grid, skew, rows, skew, _accuracy_column(grid, grid.metric))
     _add_column(block, grid, "worst", rows, strongest, _accuracy_column(grid, "worst"))
     _add_column(block, grid, "sent", rows, strongest, PAYLOAD)
-    block.notes = [f"worst: the worst worker; sent: mean bytes per worker; both at {strongest}", *_notes(sweep, grid)]
+    worst = grid.metric_name("worst")
+    if sample_size(grid.runs):
+        block.csv_headers["worst"] = worst
+        worst += " workers"
+    block.notes = [f"worst: the {worst}; sent: mean bytes per worker; both at {strongest}", *_notes(sweep, grid)]
+    _warn_of_rows(block, grid, rows)
+    block.warn(sweep.problems)
     return block
+
+
+def on_its_own(block: Block, sweep: SweepResults, grid: Grid) -> Block:
+    """Returns a table that is printed without the rest of the report, with the warnings that apply to it."""
+    notes = _warning_notes(grid) + _outdated_notes(grid)
+    advice = None if tuning.is_ranked(grid) else tuning.advice(sweep, grid)
+    if advice:
+        notes.append(f"{advice.text} `{advice.command}`")
+        block.warn(notes[-1:])
+    block.notes += [note for note in notes if note not in block.notes]
+    return block
+
+
+def _warn_of_rows(block: Block, grid: Grid, rows: list[Row]) -> None:
+    """Gives CSV what the notes of the other formats say about single rows."""
+    names_a_range = " to " in sample_size(grid.runs) and any("worst" in name for name in block.header)
+    for index, row in enumerate(rows):
+        cases = Cell([case for cell in row.cells.values() for case in cell.cases])
+        texts = driver_warnings(cases.runs)
+        if names_a_range:
+            texts += sampling_notes(run.worker_counts for run in cases.runs)
+        if any(case.outdated for case in cases.cases):
+            texts.append(f"{OUTDATED_MARK} outdated: made by different code")
+        if any(cell.is_in_progress for cell in row.cells.values()):
+            texts.append(UNFINISHED)
+        if any("*" in text for text in block.rows[index][block.labels :]):
+            texts.append(speed_up.OVERSUBSCRIBED)
+        block.warn(texts, [index])
 
 
 def _best_first(grid: Grid) -> list[Row]:
@@ -296,7 +336,9 @@ def _cost_column(targets: dict[str, float], cost: str) -> Column:
     def target(cell: Cell) -> float:
         return targets[cell.cases[0].options["skew"]]
 
-    return Column(lambda cell: cell.cost_text(target(cell), cost), lambda cell: cell.costs(target(cell), cost))
+    return Column(
+        lambda cell: cell.cost_text(target(cell), cost), ranges=lambda cell: cell.cost_range(target(cell), cost)
+    )
 
 
 def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
@@ -306,6 +348,8 @@ def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
     cost = "Cost" if grid.has_times else "Bytes per worker"
     block = _block(grid, f"{cost} until the mean worker accuracy reaches {_targets_text(targets)}", columns)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
+    if any(" to " in text or "≤" in text for row in block.rows for text in row[block.labels :]):
+        block.notes.append("a to b, ≤ b: the target was reached between two evaluations; --eval-every narrows that")
     block.notes += _sampling_notes(grid) + grid.seed_notes() + _old_clock_notes(grid)
     if any(text.startswith("reached by") for row in block.rows for text in row):
         block.notes.append("reached by k of n: k seeds reached the target and the others did not, so there is no mean")
@@ -325,39 +369,45 @@ def _block(grid: Grid, title: str, quantities: Mapping[str, Column]) -> Block:
     for name, column in quantities.items():
         for skew in grid.skews:
             _add_column(block, grid, f"{name}: {skew}" if len(quantities) > 1 else skew, grid.rows, skew, column)
+    _warn_of_rows(block, grid, grid.rows)
     return block
 
 
 def _add_column(block: Block, grid: Grid, name: str, rows: list[Row], skew: str, column: Column) -> None:
-    for index in _best_rows(rows, skew, column):
+    for index in _best_rows(grid, rows, skew, column):
         block.best.add((index, len(block.header)))
     block.header.append(name)
     for row, texts in zip(rows, block.rows):
         texts.append(_cell_text(grid, row, skew, column.text))
 
 
-def _best_rows(rows: list[Row], skew: str, column: Column) -> list[int]:
-    """Returns the indices of the best rows for each task and worker count. Means that print alike are tied."""
-    if column.values is None:
-        return []
-    groups = collections.defaultdict(list)
+def _best_rows(grid: Grid, rows: list[Row], skew: str, column: Column) -> list[int]:
+    """Returns the indices of the best rows for each task and worker count, where they may be ranked."""
+    groups: dict[tuple, dict[int, Cell]] = collections.defaultdict(dict)
     for index, row in enumerate(rows):
         if skew in row.cells:
-            groups[row.options.get("dataset"), row.options.get("model"), row.options.get("workers")].append(index)
-
+            task = row.options.get("dataset"), row.options.get("model"), row.options.get("workers")
+            groups[task][index] = row.cells[skew]
     best = []
-    for indices in groups.values():
-        means, printed = {}, {}
-        for index in indices:
-            cell = rows[index].cells[skew]
-            values = column.values(cell)
-            if values and np.isfinite(values).all():
-                means[index] = float(np.mean(values))
-                printed[index] = column.text(cell).partition("±")[0]
-        if means and len(indices) > 1:
-            ranking = sorted(means, key=lambda index: means[index], reverse=column.higher_is_better)
-            best += [index for index in ranking if printed[index] == printed[ranking[0]]]
+    for cells in groups.values():
+        if len(cells) > 1 and tuning.may_rank(grid, [case for cell in cells.values() for case in cell.cases]):
+            best += _best_cells(cells, column)
     return best
+
+
+def _best_cells(cells: dict[int, Cell], column: Column) -> list[int]:
+    """Means that print alike are tied. Ranges that overlap have no best."""
+    if column.ranges:
+        ranges = {index: cost for index, cell in cells.items() if (cost := column.ranges(cell))}
+        return cost_range.lowest(ranges) if ranges else []
+    means, printed = {}, {}
+    for index, cell in cells.items():
+        values = column.values(cell) if column.values else []
+        if values and np.isfinite(values).all():
+            means[index] = float(np.mean(values))
+            printed[index] = column.text(cell).partition("±")[0]
+    ranking = sorted(means, key=lambda index: means[index], reverse=column.higher_is_better)
+    return [index for index in ranking if printed[index] == printed[ranking[0]]]
 
 
 def _cell_text(grid: Grid, row: Row, skew: str, text: CellText) -> str:
@@ -379,7 +429,7 @@ def _sampling_notes(grid: Grid) -> list[str]:
 
 def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
     """Returns the notes of the main table: how it was measured, what its marks mean, and what went wrong."""
-    notes = _sampling_notes(grid) + _method_notes(grid) + _mark_notes(grid)
+    notes = _sampling_notes(grid) + _method_notes(grid) + _chosen_notes(grid) + _mark_notes(grid)
     notes += _warning_notes(grid)
     for case in grid.cases:
         if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
@@ -392,7 +442,7 @@ def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
 def _warning_notes(grid: Grid) -> list[str]:
     """Returns each warning once. It names its first runs, unless all runs have it."""
     notes = []
-    for warning in sorted({run.environment.get("warning", "") for run in grid.runs} - {""}):
+    for warning in driver_warnings(grid.runs):
         names = [run.name for run in grid.runs if run.environment.get("warning") == warning]
         where = first_few(names)
         notes.append(f"WARNING: {warning}" if len(names) == len(grid.runs) else f"WARNING: {warning} (in {where})")
@@ -426,18 +476,37 @@ def _method_notes(grid: Grid) -> list[str]:
     return notes
 
 
+def _chosen_notes(grid: Grid) -> list[str]:
+    """Names the values of the options that the rows do not show, and which cases have them."""
+    parts = []
+    for option in grid.chosen:
+        for value in sorted(set(grid.values(option)) - {CHOSEN_BY_CASE[option]}):
+            cases = [case for case in grid.cases if case.options.get(option) == value]
+            where = []
+            for name in ("algorithm", "topology", "skew", user_code.OPTION):
+                values = sorted({case.options.get(name, "") for case in cases})
+                if len(values) < len(grid.values(name)) and "" not in values:
+                    where.append(first_few(list(map(methods.name, values)) if name == "algorithm" else values))
+            parts.append(f"{option} {value} ({'; '.join(where) or f'{len(cases)} cases'})")
+    return [f"some cases have {', '.join(parts)}"] if parts else []
+
+
 def _mark_notes(grid: Grid) -> list[str]:
     notes = []
     if any(cell.is_in_progress for cell in grid.cells):
-        notes.append("(in brackets): not finished, the latest evaluation so far")
+        notes.append(UNFINISHED)
     notes += grid.seed_notes()
     if len(grid.cells) < len(grid.rows) * len(grid.skews):
         notes.append(f"a dot ({NO_CASE}) means that there is no such case")
-    if any(case.outdated for case in grid.cases):
-        command = "skewbench sweep run FILE --again outdated"
-        edits = user_code.edits_text(grid.cases)
-        notes.append(f"{OUTDATED_MARK} outdated: made by different code{edits}; `{command}` repeats them")
-    return notes
+    return notes + _outdated_notes(grid)
+
+
+def _outdated_notes(grid: Grid) -> list[str]:
+    if not any(case.outdated for case in grid.cases):
+        return []
+    command = "skewbench sweep run FILE --again outdated"
+    edits = user_code.edits_text(grid.cases)
+    return [f"{OUTDATED_MARK} outdated: made by different code{edits}; `{command}` repeats them"]
 
 
 def _mean_accuracy(grid: Grid, row: Row, skew: str) -> float:

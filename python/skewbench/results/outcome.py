@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from skewbench import Error
 from skewbench.file_names import full_name
 from skewbench.option_values import same_value
+from skewbench.results import builds
 from skewbench.results.input_names import stated_skew, stated_topology
 
 if TYPE_CHECKING:
@@ -16,6 +18,16 @@ if TYPE_CHECKING:
 
 # The driver's defaults, which a case string does not distinguish from stated values. A test checks them.
 UNSTATED = {"model": "lenet", "norm": "group", "skew": "iid", "seed": "1"}
+# The driver chooses these options to suit each case, unless they are stated. These are their values in its option
+# table, which a result from before an option existed has too. A test checks them.
+CHOSEN_BY_CASE = {
+    "shard-order": "sequential",
+    "class-split": "fitted",
+    "weights": "metropolis",
+    "running-stats": "local",
+    "last-round": "open",
+    "stop-on": "subset",
+}
 OWN_MODELS = ("quadratics", "pca")  # datasets that are their own models
 WITHOUT_NORM = ("logistic", "mlp", *OWN_MODELS)
 # Ordered worst first. A table cell shows the worst state of its seeds.
@@ -49,9 +61,10 @@ class Outcome:
     reason: str = ""
     outdated: bool = False  # the run was produced by different sources
     edited: list[str] = field(default_factory=list)  # the user's files among them
+    stated: Collection[str] = ()  # the names of the options that its sweep file states or has tuned
 
     def __post_init__(self):
-        self.options = dict(self.options)
+        self.options = (CHOSEN_BY_CASE if self.case else {}) | self.options
         if "skew" in self.options:  # the seeds of a published split share a column
             self.options["skew"] = stated_skew(self.options)
         if "topology" in self.options:  # and those of STL-FW a row
@@ -101,6 +114,14 @@ class Outcome:
         if self.run is None or self.run.evaluations == 0:
             return None
         return float(self.run.accuracy_percent(metric)[-1])
+
+    def states(self, option: str) -> bool:
+        """Returns whether the sweep file or the command line names an option. The suite's stored runs state all."""
+        if option in self.stated or self.run is None:
+            return option in self.stated
+        if "argv" not in self.run.environment:
+            return builds.version(self.run) == builds.STORED
+        return f"--{option}" in re.split("[ =']", self.run.environment["argv"].lower().replace("_", "-"))
 
     def is_stated_by(self, options: dict) -> bool:
         """Returns whether a sweep's options describe this case, without asking the driver.

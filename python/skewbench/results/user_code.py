@@ -1,4 +1,4 @@
-"""Tells apart the runs of different versions of the user's files, modules and tasks."""
+"""Tells apart the runs of different versions of the driver, and of the user's files, modules and tasks."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from typing import NamedTuple
 
 from skewbench import file_checksum, user_sources
 from skewbench.names import first_few
+from skewbench.results import builds
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import Run
 
 OPTION = "sources"
+BUILD = "build"
 _VERSIONED_FILE = re.compile(r"([^/]+\.py)@([0-9a-f]{8})")  # a task or an algorithm in a case string
 
 
@@ -86,7 +88,7 @@ def edits_text(outcomes: list[Outcome]) -> str:
 
 
 def ambiguous_versions(runs: Iterable[Run]) -> set[tuple]:
-    """Returns a key for each module or task in which the runs differ. They may be pooled only if there is none."""
+    """Returns a key for each build, module or task in which the runs differ. Only without any may they be pooled."""
     checksums = collections.defaultdict(set)
     for run in runs:
         for version in _versions(run):
@@ -95,7 +97,7 @@ def ambiguous_versions(runs: Iterable[Run]) -> set[tuple]:
 
 
 def label_versions(outcomes: list[Outcome]) -> list[str]:
-    """Sets the option "sources" if runs differ in a module or a task, so that no row averages them. Returns a note."""
+    """Sets the option "sources" if runs differ in a build, module or task, to keep them apart. Returns a note."""
     with_run = [outcome for outcome in outcomes if outcome.run]
     with_run.sort(key=lambda outcome: (not outcome.outdated, outcome.required_run.started))
     ambiguous = ambiguous_versions(outcome.required_run for outcome in with_run)
@@ -106,11 +108,23 @@ def label_versions(outcomes: list[Outcome]) -> list[str]:
     latest = {}
     for outcome in with_run:
         differing = [version for version in _versions(outcome.required_run) if version.key in ambiguous]
-        names.update(version.name for version in differing)
+        names.update("the driver" if version.name == BUILD else version.name for version in differing)
         outcome.options[OPTION] = latest[_method(outcome)] = _label(differing)
     for outcome in outcomes:
         outcome.options.setdefault(OPTION, latest.get(_method(outcome), ""))  # it has yet to run
     return [f"the runs had different versions of {first_few(sorted(names))}; the column '{OPTION}' distinguishes them"]
+
+
+def one_version(outcomes: Iterable[Outcome]) -> list[Outcome]:
+    """Returns the finished seeds of one case that share the best version: the user's own, current and latest."""
+
+    def preference(outcome: Outcome) -> tuple:
+        run = outcome.required_run
+        return builds.version(run) != builds.STORED, not outcome.outdated, run.started
+
+    outcomes = list(outcomes)
+    best = [outcome.required_run for outcome in sorted(outcomes, key=preference)[-1:]]
+    return [outcome for outcome in outcomes if not ambiguous_versions([*best, outcome.required_run])]
 
 
 def task_checksums(run: Run) -> set[str]:
@@ -127,7 +141,7 @@ def task_key(config: dict) -> tuple:
 def _versions(run: Run) -> list[_Version]:
     """Returns what a run must share with others to be averaged or compared with them."""
     model = run.config.get("model")
-    versions = []
+    versions = [_Version((model, run.config.get("algorithm"), BUILD), BUILD, builds.version(run))]
     for source in run.user_sources:
         if source.path != user_sources.TASK:
             name = os.path.basename(source.path)

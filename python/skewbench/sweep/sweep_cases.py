@@ -169,6 +169,8 @@ def collect(
     for index, match in enumerate(match_runs(expected, stored_runs)):
         if match and not outcomes[index].has_ended:
             outcomes[index] = Outcome(match.config, match.case, match.verdict, match)
+    for outcome, case in zip(outcomes, expected):
+        outcome.stated = case.stated.keys()
     if is_tuned:
         found = _without_untuned_runs(found, expected, notes)
     others = list(found.values())

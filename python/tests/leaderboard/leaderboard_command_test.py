@@ -1,6 +1,7 @@
 """Tests `skewbench leaderboard`: replayed times against real ones, the stored runs, and custom workloads."""
 
 import csv
+import dataclasses
 import gzip
 import itertools
 import re
@@ -177,6 +178,14 @@ def test_an_entry_that_lacks_one_run_is_left_out_of_all_workloads_until_store_tr
 
     command.main([*arguments, "--store", "--dry-run"], standalone_mode=False)
     assert "Runs to train: 1," in capsys.readouterr().out
+
+
+def test_a_users_entry_does_not_mix_stored_runs_with_new_ones():
+    baseline = next(entry for entry in ENTRIES if entry.name == RULES.reference)
+    setting = baseline.settings["mlp16"][0]
+    mine = dataclasses.replace(baseline, name="mine", settings={"mlp16": [setting, setting | {"lr": 0.0123}]})
+    group = training.LeaderboardRuns.for_entries(RULES.workloads["mlp16"], [baseline, mine], RULES)
+    assert [trial.entry.name for trial in group.unstored()] == ["mine"] * 2 * len(RULES.seeds)
 
 
 def test_runs_stored_under_the_former_name_are_read(tmp_path, monkeypatch):

@@ -62,6 +62,16 @@ def test_each_network_takes_the_setting_with_the_lowest_median_time():
     assert [each.seconds("a", seed) for seed in RULES.seeds] == [5, 3, 4], "no seed has a setting of its own"
 
 
+@pytest.mark.parametrize("earliest, marked", [(3.9, 2), (4, 1)])
+def test_an_entry_is_the_only_fastest_if_its_time_precedes_the_others_previous_evaluations(earliest, marked):
+    first, second = with_times("first", 4, 4, 4), with_times("second", 4.3, 4.3, 4.3)
+    for timed in second.timed_runs:
+        timed.earliest = dict.fromkeys("ab", earliest)
+    table = scoring.times(make_result(first, second))
+    assert sum(row[1].startswith("→") for row in table.rows) == marked
+    assert bool(table.best) == (marked == 1)
+
+
 def test_entries_tie_if_their_ranges_overlap_after_pairing_by_seed():
     entries = [with_times("steady", 2, 4, 8), with_times("noisy", 1, 5, 16), with_times("slow", 8, 16, 32)]
     (table,) = scoring.score_tables([make_result(*entries, baseline=(4, 8, 16))], "")

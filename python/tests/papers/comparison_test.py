@@ -236,7 +236,15 @@ def test_a_ratio_pairs_runs_that_differ_only_in_the_algorithm(write):
     write(options | {"all-reduce": "library"}, 0.80, name)
     assert row(cell, name) == ["19.9", "-", "no baseline"]
     write(options, 0.80, name, payload_per_step=1000)
-    assert row(cell, name) == ["19.9", "10.0 n=1", "no verdict"]
+    assert row(cell, name) == ["19.9", "10.0 n=1", "not comparable"]
+    assert "a wide range, for lack of evaluations" in text(name)
+
+
+def test_a_cell_holds_one_build(write):
+    write_as_published(write, [0.7, 0.7])
+    write(SETUP | {"seed": "3"}, 0.5, build="edited", started="2999-01-01T00:00:00Z")
+    assert row("BSP, GroupNorm/iid")[1] == "50.0 n=1"
+    assert "only your latest build counts" in layout.as_csv(summary.block(*compared(NORMS)))
 
 
 def test_a_smoke_test_fills_the_cells_of_the_models_it_replaces(write):

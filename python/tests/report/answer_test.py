@@ -2,7 +2,7 @@
 
 import pytest
 
-from skewbench.report import answer
+from skewbench.report import answer, tuning
 from skewbench.report.result_table import Grid
 from tests.report.example_sweep import NAN, ExampleSweep
 
@@ -118,11 +118,11 @@ def test_a_sorted_label_split_on_a_sparse_graph_is_noted(runs, change, is_noted)
 def test_only_methods_at_a_shared_learning_rate_get_tuning_advice(runs):
     write(runs, "d_psgd", 0.8, lr="0.3")
     write(runs, "d_psgd", 0.7, lr="0.3", workers="4")
-    assert answer.tuning_advice(runs.load(), runs.grid()) is None
+    assert tuning.advice(runs.load(), runs.grid()) is None
     write(runs, "relaysgd", 0.1, lr="0.3", verdict="DIVERGED")
-    assert "share one learning rate (0.3)" in answer.tuning_advice(runs.load(), runs.grid()).text
+    assert "share one learning rate (0.3)" in tuning.advice(runs.load(), runs.grid()).text
     write(runs, "relaysgd", 0.9, lr="0.1")
-    assert answer.tuning_advice(runs.load(), runs.grid()) is None
+    assert tuning.advice(runs.load(), runs.grid()) is None
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_no_tuning_advice_without_two_methods_in_one_setting(runs, algorithm, ch
     options = {"lr": "0.3", "drop": "0"}
     write(runs, "d_psgd", 0.8, **options)
     write(runs, algorithm, 0.7, **options | change)
-    assert answer.tuning_advice(runs.load(), runs.grid()) is None
+    assert tuning.advice(runs.load(), runs.grid()) is None
 
 
 def test_a_run_without_a_shard_order_counts_as_sequential_beside_both_orders(runs):

@@ -8,7 +8,7 @@ import pytest
 
 from skewbench import paths
 from skewbench.papers import agreement
-from skewbench.report import curves, figure_style, figures
+from skewbench.report import curves, figure_style, figures, report
 from skewbench.report.figure_style import plt
 from skewbench.report.result_table import Grid
 from skewbench.sweep import sweep_file
@@ -265,9 +265,9 @@ def test_earlier_figures_go_and_the_users_files_stay(runs, tmp_path, monkeypatch
     write_two_seeds(runs)
     folder = tmp_path / "figures"
     monkeypatch.setattr(figures, "FIGURES", [figures.by_epochs])
-    figures.draw_figures(runs.grid(), folder, formats=["pdf"])
+    report.write(runs.load(), runs.grid(), [], tmp_path, formats=["pdf"])
     (folder / "mine.png").write_text("added")
     (folder / "by_epochs.svg").write_text("edited")
     monkeypatch.setattr(figures, "FIGURES", [])
-    figures.draw_figures(runs.grid(), folder)
+    report.write(runs.load(), runs.grid(), [], tmp_path)
     assert {path.name for path in folder.glob("[a-z]*")} == {"mine.png", "by_epochs.svg"}

@@ -35,17 +35,15 @@ def judge(monkeypatch):
         cases = []
         for algorithm, values in zip("abc", (a, b, c)):
             for seed, value in enumerate(values, 1):
-                run = (
-                    None
-                    if value is None
-                    else Mock(value=value, state="complete", evaluations=1, case="", config={}, user_sources=[])
-                )
+                facts = {"case": "", "config": {}, "environment": {}, "user_sources": []}
+                run = None if value is None else Mock(value=value, state="complete", evaluations=1, **facts)
                 cases.append(Outcome({"algorithm": algorithm, "seed": str(seed)}, "", "PASSED", run))
         keys = {key: value for key, value in (KEYS | changes).items() if value is not None}
         findings.check_keys(keys, "f")
         return findings.Finding(keys, cases, "f")
 
     monkeypatch.setattr(metrics, "metric_value", metric_value)
+    monkeypatch.setattr(metrics, "lowest_value", metric_value)
     return finding
 
 
@@ -116,6 +114,27 @@ def test_runs_on_different_data_are_not_paired(judge):
         case.run.user_sources = [Source("new" if case is cases[0] else "old", "task", TASK, TASK)]
     effect = findings.Finding(KEYS, cases, "f").effect
     assert (effect.verdict, effect.reason) == ("inconclusive", "the runs differ in your modules or data")
+
+
+def test_seeds_of_two_builds_are_not_pooled(judge):
+    cases = judge([80] * 5, [10] * 5).cases
+    for case in cases:
+        case.run.environment = {"build": "new" if case.options["seed"] == "1" else "old"}
+    effect = findings.Finding(KEYS, cases, "f").effect
+    assert (effect.verdict, effect.reason) == ("inconclusive", "the runs differ in their build")
+
+
+@pytest.mark.parametrize("evaluations, verdict", [(1, "inconclusive"), (2, "inconclusive"), (8, "supported")])
+def test_a_verdict_on_a_cost_holds_for_its_whole_range(tmp_path, evaluations, verdict):
+    cases = []
+    for algorithm, payload in (("a", 10), ("b", 30)):
+        for seed in "123":
+            options = {"algorithm": algorithm, "seed": seed}
+            accuracy = [[0.1]] * evaluations + [[0.9]]
+            run = read_run(write_example(tmp_path, options, accuracy=accuracy, payload_per_step=payload))
+            cases.append(Outcome(run.config, run.case, "PASSED", run))
+    keys = {"statement": "a is cheaper", "metric": "payload", "target": 80, "of": A, "over": B, "below": 0.5}
+    assert findings.Finding(keys, cases, "f").effect.verdict == verdict
 
 
 def test_runs_of_two_versions_of_a_file_are_not_paired(judge):

@@ -1,6 +1,7 @@
 """Tests `skewbench report`: what it prints, and that its page is self-contained and covers unfinished sweeps."""
 
 import csv
+import errno
 import html.parser
 import re
 import shutil
@@ -11,8 +12,12 @@ from click.testing import CliRunner
 
 from skewbench import Error, paths
 from skewbench.commands.report import command
-from skewbench.report import figures
+from skewbench.report import evaluations, figures, report_folder, tuning
+from skewbench.report.result_table import Grid
+from skewbench.results import builds, stored
+from skewbench.results.results_file import read_run
 from skewbench.sweep import sweep_cases
+from skewbench.sweep.case import Case
 from tests.report.example_sweep import NAN, ExampleSweep
 
 CASES = [{"algorithm": name, "skew": skew} for name in ("d_psgd", "relaysgd") for skew in ("iid", "label:100")]
@@ -258,3 +263,94 @@ def test_a_missing_sweep_file_ends_with_one_line(cli):
 def test_the_simulated_clock_can_be_chosen(runs):
     runs.write()
     assert "simulated time" in report(runs.folder, "--table", "cost", "--clock", "simulated")
+
+
+@pytest.mark.parametrize("stated, lr, is_ranked", [((), "0.05", False), (["lr"], "0.05", True), ((), "0.1", True)])
+def test_methods_at_the_default_learning_rate_have_no_winner(runs, no_figures, stated, lr, is_ranked):
+    for options, accuracy in zip(CASES, (0.8, 0.3, 0.8, 0.7)):
+        runs.write([[0.1, 0.1], [accuracy] * 2], options | {"lr": lr}, stated=stated)
+    latex = report("s", "--brief", "--format", "latex")
+    assert ("textbf" in latex) == is_ranked
+    assert (latex.index("RelaySGD") < latex.index("D-PSGD")) == is_ranked
+    assert bool(re.search("highest|the most", report("s"))) == is_ranked
+    for format in ("markdown", "latex", "csv"):
+        assert ("skewbench sweep tune" in report("s", "--table", "traffic", "--format", format)) != is_ranked
+
+
+def test_a_sweep_that_states_the_default_learning_rate_has_a_winner(runs):
+    cases = [Case(run.case, {}, run.config, stated={"lr": "0.05"}) for run in write_untuned(runs)]
+    assert not tuning.is_ranked(runs.grid())
+    assert tuning.is_ranked(Grid(sweep_cases.collect("s", runs.folder, cases).cases))
+
+
+def write_untuned(runs):
+    return [read_run(runs.write(options=options, stated=())) for options in CASES]
+
+
+def test_the_worst_of_a_sample_is_named_so_everywhere(runs, report_of, monkeypatch):
+    monkeypatch.setattr(figures, "FIGURES", [figures.by_epochs])
+    runs.write(options={"workers": "16"})
+    for text in (*report_of(runs.load(), "--metric", "worst"), report("s", "--brief", "--format", "csv")):
+        assert "worst of 2" in text and "worst worker" not in text
+    row = read_csv(runs.folder / "evaluations.csv")[-1]
+    assert (row["accuracy_worst"], row["evaluated_workers"]) == ("0.9", "2") and "worst of 2" in row["warning"]
+
+
+def test_exports_carry_the_warnings_of_their_rows(runs, report_of, no_figures):
+    runs.write(options=CASES[0], warning="at chance level")
+    runs.write(options=CASES[2])
+    for name in ("accuracy", "cost", "traffic"):
+        rows = csv.DictReader(report("s", "--table", name, "--format", "csv").splitlines())
+        assert [row["warning"] for row in rows] == ["at chance level", ""]
+        assert "at chance level" in report("s", "--table", name, "--format", "markdown")
+    report_of(runs.load())
+    assert {row["warning"] for row in read_csv(runs.folder / "evaluations.csv")} == {"at chance level", ""}
+
+
+def test_two_builds_share_no_row_unless_both_made_our_stored_runs(runs):
+    ours = sorted(builds.stored_builds())[:2]
+    for seed, build in enumerate([*ours, "edited"]):
+        runs.write(options={"seed": str(seed)}, build=build)
+    runs.write(options={"algorithm": "sgp"}, build="another")
+    rows = [row[:2] for row in csv.reader(report("s", "--brief", "--format", "csv").splitlines())]
+    assert sorted((name, "±" in value) for name, value in rows[1:]) == [
+        ("D-PSGD (build@edited)", False),
+        ("D-PSGD (build@stored)", True),
+        ("SGP", False),
+    ]
+
+
+def test_all_builds_of_our_stored_runs_are_listed():
+    found = {run.environment["build"] for path in stored.SHIPPED.glob("*.csv") for run in stored.read(path)}
+    assert found == builds.stored_builds()
+
+
+def files_in(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def test_a_full_disk_leaves_the_earlier_report(runs, monkeypatch, tmp_path):
+    def write_half(_, path):
+        path.write_text("case,sta")
+        raise OSError(errno.ENOSPC, "")
+
+    monkeypatch.setattr(figures, "FIGURES", [figures.classes])
+    runs.write()
+    report("s", "--out", "out")
+    before = files_in(tmp_path / "out")
+    monkeypatch.setattr(figures, "FIGURES", [])
+    monkeypatch.setattr(evaluations, "write_csv", write_half)
+    with pytest.raises(OSError, match="No space left.*out/report.html"):
+        report("s", "--out", "out")
+    assert files_in(tmp_path / "out") == before
+
+
+def test_of_two_reports_in_one_folder_the_later_one_stays_whole(tmp_path):
+    with report_folder.replacing(tmp_path) as later:
+        (later / "figures/later.svg").write_text("later")
+        with report_folder.replacing(tmp_path) as earlier:
+            for name in ("figures/earlier.svg", "report.html", "evaluations.csv"):
+                (earlier / name).write_text("earlier")
+        for name in ("report.html", "evaluations.csv"):
+            (later / name).write_text("later")
+    assert [text for path, text in files_in(tmp_path).items() if path.name[0] != "."] == [b"later"] * 3

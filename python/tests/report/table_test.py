@@ -63,10 +63,15 @@ def test_seeds_with_different_learning_rates_are_not_averaged(runs):
     assert [row.options["lr"] for row in runs.grid().rows] == ["0.001", "0.05"]
 
 
-def test_costs_are_taken_at_the_first_evaluation_that_reaches_the_target(runs):
+def test_a_cost_ranges_from_the_previous_evaluation_to_the_first_at_the_target(runs):
     runs.write(RISING, payload_per_step=1_000_000, seconds_per_row=10, evaluation_seconds=2)
     cell = runs.cell()
-    for target, expected in ((60, ["10 MB", "8.00 s"]), (60.1, ["20 MB", "16.0 s"]), (90, ["not reached"] * 2)):
+    for target, expected in (
+        (10, ["0 B", "0 s"]),
+        (60, ["≤ 10 MB", "≤ 8.00 s"]),
+        (60.1, ["10 MB to 20 MB", "8.00 s to 16.0 s"]),
+        (90, ["not reached"] * 2),
+    ):
         assert [cell.cost_text(target, cost) for cost in ("payload", "measured")] == expected
 
 
@@ -79,10 +84,10 @@ def test_a_target_that_only_some_seeds_reach_is_said_in_words(runs):
 
 def test_time_is_simulated_on_request_or_if_a_case_sets_that_clock(runs):
     runs.write(RISING)  # by the simulated time, the slower worker takes 2 s for an epoch
-    assert re.search(r"training time:\n.*\nD-PSGD +16\.0 s", runs.text())
-    assert re.search(r"simulated time:\n.*\nD-PSGD +4\.00 s", runs.text(clock="virtual"))
+    assert re.search(r"training time:\n.*\nD-PSGD +8\.00 s to 16\.0 s", runs.text())
+    assert re.search(r"simulated time:\n.*\nD-PSGD +2\.00 s to 4\.00 s", runs.text(clock="virtual"))
     runs.write(RISING, {"algorithm": "scadles", "stream": "uniform38"})
-    assert re.search(r"simulated time:\n.*\nD-PSGD +4\.00 s\nScaDLES +uniform38 +4\.00 s", runs.text())
+    assert re.search(r"simulated time:\n.*\nD-PSGD .* 4\.00 s\nScaDLES +uniform38 .* 4\.00 s", runs.text())
     assert "training time:" in runs.text(clock="measured")
 
 
@@ -91,7 +96,7 @@ def test_a_star_shows_upload_and_download_apart(runs):
         options = {"topology": "star", "workers": "3", "seed": seed}
         runs.write([[0.1] * 3, [0.9] * 3], options, payload=[[0, 0, 0], [8_000_000, up, 3 * up]])
     # Up: the mean of 1, 3, 3 and 9. Down: 8 for two workers.
-    assert runs.cell().cost_text(80, "payload") == "↑4 MB ↓4 MB"
+    assert runs.cell().cost_text(80, "payload") == "↑≤ 4 MB ↓≤ 4 MB"
     assert "↑ a worker's bytes" in runs.text()
 
 
@@ -102,10 +107,10 @@ def test_a_sweep_may_have_a_target_for_each_skew(runs):
     sweep.targets = {"label:100": 60}
     cost = table.all_blocks(sweep, runs.grid())["cost"]
     assert cost.title.endswith("80 % (iid), 60 % (label:100)")
-    assert cost.rows == [["D-PSGD", "20 MB", "10 MB", "16.0 s", "8.00 s"]]
+    assert cost.rows == [["D-PSGD", "10 MB to 20 MB", "≤ 10 MB", "8.00 s to 16.0 s", "≤ 8.00 s"]]
     cost = table.all_blocks(sweep, runs.grid(), target=60)["cost"]
     assert cost.title.endswith("reaches 60 %")
-    assert cost.rows == [["D-PSGD", "10 MB", "10 MB", "8.00 s", "8.00 s"]]
+    assert cost.rows == [["D-PSGD", "≤ 10 MB", "≤ 10 MB", "≤ 8.00 s", "≤ 8.00 s"]]
 
 
 def test_tuned_learning_rates_do_not_split_rows(runs):
@@ -192,7 +197,7 @@ def test_runs_with_and_without_a_launch_setting_are_not_averaged(runs):
 
 def test_oversubscribed_times_are_marked(runs):
     runs.write(oversubscribed="yes")
-    assert runs.cell().cost_text(80, "measured") == "8.00 s*"
+    assert runs.cell().cost_text(80, "measured") == "≤ 8.00 s*"
     assert "unreliable" in runs.text()
 
 
@@ -373,7 +378,26 @@ def test_latex_has_readable_headings_a_label_and_the_best_values_in_bold(runs):
     text = layout.as_latex(tables(runs)["accuracy"])
     assert r"method & $\alpha$ = 0.1 &" in text and r"\label{tab:s-accuracy}" in text
     assert bold_cells(table.brief_block(runs.load(), runs.grid())) == ["85.0", "82.0", "100 B"]
-    assert [cell for cell in bold_cells(tables(runs)["cost"]) if "B" in cell] == ["9 kB"]
+
+
+@pytest.mark.parametrize("slower, bold", [(1100, []), (1250, ["50 kB"])])
+def test_only_a_cost_below_the_ranges_of_all_others_is_bold(runs, slower, bold):
+    for algorithm, payload in (("d2", 1000), ("sgp", slower)):
+        runs.write([[0.1, 0.1]] * 5 + [[0.9, 0.9]], {"algorithm": algorithm}, payload_per_step=payload)
+    assert bold_cells(tables(runs)["cost"]) == bold
+
+
+def test_options_that_the_driver_chooses_leave_a_method_in_one_row(runs):
+    for algorithm, chosen in (("d_psgd", {}), ("d2", {"weights": "lazy"}), ("fedavg", {"last-round": "average"})):
+        runs.write(options={"algorithm": algorithm, **chosen})
+        runs.write(options={"algorithm": algorithm, "skew": "label:100", "shard-order": "random", **chosen})
+    brief = table.brief_block(runs.load(), runs.grid())
+    assert [row[:3] for row in brief.rows] == [[name, "90.0", "90.0"] for name in ("D²", "D-PSGD", "FedAvg")]
+    assert (
+        "some cases have shard-order random (label:100), weights lazy (D²), last-round average (FedAvg)" in brief.notes
+    )
+    runs.write(options={"algorithm": "d2"}, stated=["weights"])
+    assert "weights" in runs.grid().varied
 
 
 def test_ties_are_bold_and_tasks_are_ranked_separately(runs):

@@ -10,6 +10,7 @@ import numpy as np
 
 from skewbench.file_names import LAUNCH, variant
 from skewbench.results import liveness
+from skewbench.results.outcome import CHOSEN_BY_CASE
 from skewbench.sweep.case import Case
 
 DEFAULTS = {
@@ -46,7 +47,9 @@ BUILD = "0123456789abcdef"
 def case_string(options):
     o = {**DEFAULTS, **options}
     more = "".join(
-        f"/{key}={o[key]}" for key in sorted(o) if key not in (*POSITIONAL, *LAUNCH) and o[key] != DEFAULTS.get(key)
+        f"/{key}={o[key]}"
+        for key in sorted(o)
+        if key not in (*POSITIONAL, *LAUNCH) and o[key] != (CHOSEN_BY_CASE | DEFAULTS).get(key)
     )
     return (
         f"train:{o['dataset']}/{o['model']}/{o['norm']}/{o['topology']}/n{o['workers']}/{o['skew']}/{o['algorithm']}"
@@ -81,6 +84,7 @@ def write_example(
     mean_route=None,
     by_class=None,
     edges=None,
+    stated=("lr",),
 ):
     """Writes one file into `folder` and returns its path.
 
@@ -89,7 +93,7 @@ def write_example(
     Each worker sends `payload_per_step` bytes per step, unless `payload` gives cumulative bytes, [rows, workers].
     `recorded` is {name: (description, values [rows, workers])}. `state` is complete, running or interrupted.
     `by_class` is the accuracy [rows, 10]; without it, the file is like an older one.
-    `options` may include ranks, nodes and mpi as well as driver options.
+    `options` may include ranks, nodes and mpi as well as driver options. Its command line names those `stated`.
     """
     config = {**DEFAULTS, **(options or {})}
     if old_clock:
@@ -159,7 +163,7 @@ def write_example(
             "hdf5": "1.10.8",
             "compiler": "g++ 12",
             "instruction_set": "AVX-512",
-            "argv": "train --case " + case,
+            "argv": " ".join(["train --case", case, *(f"--{name} {config[name]}" for name in stated)]),
             "build": build,
             "warning": warning or None,
             "variant": variant(config) or None,

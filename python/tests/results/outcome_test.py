@@ -3,6 +3,8 @@
 import pytest
 
 from skewbench.option_values import same_value
+from skewbench.results.outcome import CHOSEN_BY_CASE
+from skewbench.sweep import driver
 
 
 @pytest.mark.parametrize(
@@ -20,3 +22,7 @@ from skewbench.option_values import same_value
 )
 def test_values_are_compared_as_numbers_and_tasks_by_name(left, right, is_same):
     assert same_value(left, right) == is_same
+
+
+def test_a_result_without_an_option_has_the_value_of_the_drivers_table():
+    assert CHOSEN_BY_CASE.items() <= driver.table_values().items()

@@ -292,12 +292,12 @@ def test_times_of_the_old_clock_are_left_out_of_a_table(make_run):
     stored.add("s", make_run(old_clock=True))
     assert np.isnan(metrics.curve(stored.runs()[0], "virtual_seconds")).all()
     block, heading = cost_table()
-    assert block.rows == [["D-PSGD", "10 kB"]]
+    assert block.rows == [["D-PSGD", "≤ 10 kB"]]
     assert heading.startswith("No times for 1 of 1 runs")
 
     stored.add("s", make_run(options={"algorithm": "sgp"}))
     block, heading = cost_table()
-    assert block.rows == [["D-PSGD", "10 kB", "-"], ["SGP", "10 kB", "2.00 s"]]
+    assert block.rows == [["D-PSGD", "≤ 10 kB", "-"], ["SGP", "≤ 10 kB", "≤ 2.00 s"]]
     assert "no times for 1 of 2 runs" in block.notes[-1]
 
 
