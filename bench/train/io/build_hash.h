@@ -12,4 +12,11 @@ namespace skewbench::train {
 /// `sources` holds lines of the form "HASH  PATH".
 std::string build_hash(const std::string& algorithm, const std::string& model, const char* sources = driver_sources);
 
+/// Returns the same for the algorithm alone: its file, that of an algorithm that it wraps, and the headers that
+/// algorithms share. A tuned learning rate is valid while this and model_hash() stay the same.
+std::string algorithm_hash(const std::string& algorithm, const char* sources = driver_sources);
+
+/// Returns the same for the file of a built-in model.
+std::string model_hash(const std::string& model, const char* sources = driver_sources);
+
 }  // namespace skewbench::train

@@ -25,6 +25,19 @@ TEST(BuildHash, LeavesOutOtherAlgorithmsAndModels) {
   EXPECT_NE(std::string(driver_sources).find("  bench/train/algorithms/d_psgd.cc\n"), std::string::npos);
 }
 
+TEST(BuildHash, HashesOfTheAlgorithmAndTheModelCountOnlyTheirOwnFiles) {
+  const auto counts = [](const char* algorithm, const std::string& path) {
+    return algorithm_hash(algorithm, ("1  " + path).c_str()) != algorithm_hash(algorithm, "");
+  };
+  EXPECT_TRUE(counts("d_psgd", "bench/train/algorithms/d_psgd.cc"));
+  EXPECT_TRUE(counts("skewscout", "bench/train/algorithms/dgc.cc"));
+  EXPECT_TRUE(counts("fedavg", "bench/train/algorithms/local_rounds.h"));
+  EXPECT_FALSE(counts("d_psgd", "bench/train/algorithms/dgc.cc"));
+  EXPECT_FALSE(counts("d_psgd", "kernels/mix/mix.h"));
+  EXPECT_NE(model_hash("resnet20", "1  bench/train/models/resnet.cc"), model_hash("resnet20", ""));
+  EXPECT_EQ(model_hash("lenet", "1  bench/train/models/resnet.cc"), model_hash("lenet", ""));
+}
+
 TEST(BuildHash, CountsTheFileOfAVariant) {
   const auto counts = [](const char* model) {
     return build_hash("d_psgd", model, "1  bench/train/models/lenet5.cc\n") != build_hash("d_psgd", model, "");
