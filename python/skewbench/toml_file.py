@@ -15,6 +15,7 @@ else:
     import tomli as tomllib
 
 CONTROL_CHARACTER = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]")
+PROSE = ("reason", "brief", "source", "statement")  # keys whose text may have several lines, which are joined
 
 
 def read_toml(path: Path | str) -> dict:
@@ -25,8 +26,18 @@ def read_toml(path: Path | str) -> dict:
         raise Error(f"{path} cannot be read: {error.strerror}") from None
     except ValueError as error:  # not UTF-8, or not TOML
         raise Error(f"{path} is not valid TOML: {error}") from None
+    _join_lines_of_prose(content)
     reject_control_characters(content, path)
     return content
+
+
+def _join_lines_of_prose(table: dict) -> None:
+    for key, value in table.items():
+        if key.lower() in PROSE and isinstance(value, str):
+            table[key] = " ".join(value.split())
+        for item in as_list(value):
+            if isinstance(item, dict):
+                _join_lines_of_prose(item)
 
 
 def reject_control_characters(value: object, where: Path | str) -> None:
