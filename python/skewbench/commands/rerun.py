@@ -124,6 +124,8 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
     say(f"Mismatch in {differences_text(differences)}.")
     if original.diverged and again.diverged:
         say("Both runs diverged. Version 1.0 ended such a run some steps earlier, so the last evaluation may differ.")
-    say("Another revision, instruction set, compiler or oneDNN may round differently.")
+    if original.row["build"] != again.environment["build"]:
+        say("The sources have changed since the stored run. docs/changelog.md lists the methods that have changed.")
+    say("Another instruction set, compiler or oneDNN may round differently.")
     say("If one of them differs, compare the change with the spread over seeds.")
     sys.exit(1)

@@ -1,7 +1,7 @@
 """Stored runs: one row of results/stored/SWEEP.csv for each finished run. results/stored/README.md has the columns.
 
-A case may have several rows, from a repeat or another revision. The first one counts. A stored run names its
-revision, so it is never OUTDATED.
+A case may have several rows, from a repeat or another revision. The first one counts. The suite's own runs
+count as one version, which is never OUTDATED. A user's run is, like a result file, once the sources have changed.
 """
 
 from __future__ import annotations
@@ -14,11 +14,12 @@ import json
 import os
 import shlex
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
 
-from skewbench import Error, paths
+from skewbench import Error, atomic_file, paths
 from skewbench.file_names import LAUNCH
 from skewbench.option_values import NOT_PART_OF_A_CASE
 from skewbench.results import liveness, results_file, step_counts
@@ -101,6 +102,10 @@ class StoredRun(Run):
             self.model["lowest_loss"] = str(float(row["lowest_loss"]))
         if row["class_histogram"]:
             self.class_histogram = np.array([counts.split() for counts in row["class_histogram"].split(";")], int)
+
+    @property
+    def is_shipped(self) -> bool:
+        return self.path.parent.resolve() == SHIPPED.resolve()
 
     @functools.cached_property
     def comm_trace(self) -> str:
@@ -191,6 +196,19 @@ def outcomes_by_case(stored_runs: Iterable[Run]) -> dict[str, Outcome]:
     return found
 
 
+def checked_outcomes(stored_runs: Iterable[StoredRun], build_hashes: dict[str, str]) -> dict[str, Outcome]:
+    """Returns {case name: Outcome} for {case name: hash of its current sources}, where a case has a stored run.
+
+    The first current run counts. A case without one gets its first run, as outdated.
+    """
+    wanted = [run for run in stored_runs if run.name in build_hashes]
+    found = outcomes_by_case(run for run in wanted if run.is_shipped or run.row["build"] == build_hashes[run.name])
+    for name, outcome in outcomes_by_case(wanted).items():
+        state = "OUTDATED" if outcome.state == "PASSED" else outcome.state
+        found.setdefault(name, replace(outcome, state=state, outdated=True))
+    return found
+
+
 def find(run_id: str) -> Outcome:
     """Returns the stored run with this ID of 8 hex digits. Raises Error if there is none, or if cases share it."""
     found = outcomes_by_case(run for run in runs() if run.id == run_id.lower())
@@ -224,11 +242,10 @@ def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
 
 
 def _replace(path: Path, text: str) -> None:
-    with open(path.with_suffix(".partial"), "w", newline="", encoding="utf-8") as file:
+    with atomic_file.writing(path, overwrite=True) as partial, open(partial, "w", newline="", encoding="utf-8") as file:
         file.write(text)
         file.flush()
         os.fsync(file.fileno())
-    os.replace(file.name, path)
 
 
 def _add_comm_trace(rows: Path, run: Run) -> None:

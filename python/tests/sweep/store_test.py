@@ -94,6 +94,20 @@ def test_runs_follow_the_sweep_and_are_stored_once(work):
     assert {run.revision for run in runs} == {REVISION}
 
 
+def test_a_stored_run_of_other_sources_is_outdated_until_it_is_repeated(work):
+    work.write("seed = 1")
+    work.store()
+    (run,) = work.stored()
+    run.path.write_text(run.path.read_text().replace(run.row["build"], "earlier"))
+    shutil.rmtree(work.root / "results/runs")
+    assert "mine: 1 outdated" in work.store()
+    run.path.write_text(run.path.read_text().replace(run.started, "2020-01-01T00:00:00Z"))
+    assert "1 to run" in work.store("--again", "outdated")
+    shutil.rmtree(work.root / "results/runs")
+    assert "mine: 1 finished" in work.store()
+    assert [one.row["build"] for one in work.stored()] == ["earlier", run.row["build"]]
+
+
 def test_failures_and_missing_data_do_not_stop_it(work):
     work.write('dataset = "cifar10"\ndata = "build"\n[[grid]]\nseed = [1, 2]')
     assert "cifar10 is missing" in work.store(code=1)
