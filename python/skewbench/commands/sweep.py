@@ -11,7 +11,6 @@ from skewbench import Error
 from skewbench.commands import shared
 from skewbench.launch.progress import advise, say
 from skewbench.sweep import slurm, sweep_file, sweeps
-from skewbench.sweep.expansion import check_tasks
 from skewbench.sweep.runner import Runner, Settings
 from skewbench.sweep.sweep_cases import as_submitted
 from skewbench.sweep.tune import add_tune_table, first_trials
@@ -106,23 +105,20 @@ def status(file: str, only: str, overrides: list[str]) -> None:
     "--holdout",
     type=click.IntRange(min=0),
     metavar="N",
-    help="Append a [tune] table to a file without one. Its trials validate on N held-out training samples.",
+    help="Training samples on which the trials of a new [tune] table are scored. [a tenth, at most 10,000]",
 )
 def tune(file: str, jobs: int | None, ranks: int | None, only: str, overrides: list[str], holdout: int | None) -> None:
     """Tune the learning rate of each case of a sweep.
 
-    The file's [tune] table describes the search. The learning rates go to NAME.rates.toml beside the file, and
-    `sweep run` then uses them. They do not depend on --jobs.
+    The file's [tune] table describes the search, and a file without one gets one. The learning rates go to
+    NAME.rates.toml beside the file, and `sweep run` then uses them. They do not depend on --jobs.
     """
-    if holdout is not None:
-        add_tune_table(file, holdout, overrides)
+    add_tune_table(file, holdout, overrides)
     grid = sweep_file.load(file, overrides)
-    if "tune" not in grid.content:
-        raise Error(f"{file} needs a [tune] table; --holdout N adds one that validates on N training samples")
     wanted = len(grid.rate_keys())
     if not wanted:
         raise Error(f"{file} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
-    check_tasks(grid)
+    sweeps.check_rates(grid)
     choices = {key: choice for key, choice in grid.untuned().items() if re.search(only, key, re.IGNORECASE)}
     runner = Runner(Settings(jobs, ranks))
     runner.run(first_trials(grid, choices))

@@ -19,6 +19,7 @@ class Case:
     options: dict  # the driver's options as the sweep states them
     config: dict = field(default_factory=dict)  # every option as text, as in a result file, and the LAUNCH keys
     build_hash: str = ""  # of the sources that affect this case
+    checksums: dict[str, str] = field(default_factory=dict)  # as in driver.Resolved
     stated: dict[str, str] = field(default_factory=dict)  # the options as the sweep file spells them
     label: str = ""  # the parts of the name that differ within the sweep
     build: Path = field(default_factory=lambda: paths.BUILD)  # its driver is bin/train in this folder

@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 from skewbench import paths, user_sources
-from skewbench.results import user_code
+from skewbench.results import outdated_tasks, user_code
 from skewbench.results.outcome import Outcome
 from skewbench.sweep import driver
 from skewbench.sweep.case import Case
@@ -23,12 +23,23 @@ _checksums: dict[tuple, str] = {}  # each command builds a task once
 
 
 def checked(case: Case, outcome: Outcome) -> Outcome:
-    """Returns the outcome, as outdated if the case's task is no longer that of its result, or cannot be built."""
-    if not outcome.complete or outcome.edited:
+    """Returns the outcome, as outdated if the case's task is no longer that of its result, or cannot be built.
+
+    It records what it finds, for the commands that do not build tasks.
+    """
+    if not outcome.complete or set(outcome.edited) - {user_sources.TASK}:
         return outcome
-    recorded = user_code.task_checksums(outcome.required_run)
-    if not recorded or checksum(case) in recorded:
+    run = outcome.required_run
+    recorded = user_code.task_checksums(run)
+    if not recorded:
         return outcome
+    current = checksum(case)
+    if current:  # a task that cannot be built here, as on a login node, says nothing about its data
+        outdated_tasks.record(run, is_outdated=current not in recorded)
+    if current in recorded:
+        if outcome.edited and run.environment.get("build") == case.build_hash:  # the change was undone
+            return dataclasses.replace(outcome, state=run.verdict, outdated=False, edited=[])
+        return dataclasses.replace(outcome, edited=[])
     state = "OUTDATED" if outcome.state == "PASSED" else outcome.state
     return dataclasses.replace(outcome, state=state, outdated=True, edited=[user_sources.TASK])
 

@@ -43,6 +43,7 @@ class Resolved:
     case: str  # the case string
     build_hash: str  # of the sources that affect this case
     config: dict[str, str]  # every option as text, as in a result file
+    checksums: dict[str, str]  # of the C++ sources of an option's value, such as {"algorithm:checksum": ...}
 
 
 def is_built() -> bool:
@@ -186,7 +187,8 @@ def _parse(answer: str) -> Resolved | Error:
     config = dict(line.split("\t", 1) for line in answer.splitlines())
     if "error" in config:
         return Error(f"train: {config['error']}")
-    return Resolved(config.pop("case"), config.pop("build"), config)
+    checksums = {name: config.pop(name) for name in list(config) if name.endswith(":checksum")}
+    return Resolved(config.pop("case"), config.pop("build"), config, checksums)
 
 
 def _query(flag: str, request: str = "") -> str:

@@ -67,7 +67,7 @@ def ask_defaults(file: SweepFile, choices: dict[str, dict]) -> None:
         dataset, _, checksum = case.config.get("dataset", "").rpartition("@")
         if dataset and not dataset.startswith("file:"):  # the stated options cover a file's checksum
             defaults[DATA_CHECKSUM] = checksum
-        file.current_defaults[key] = defaults
+        file.current_defaults[key] = defaults | case.checksums
         file.current_configs[key] = case.config
 
 
@@ -150,7 +150,7 @@ def _case(file: SweepFile, options: dict, launch: dict, resolved: driver.Resolve
             source = re.split(r"\.py[@:]", options[name])[0]
             options[name] = os.path.join(os.path.dirname(source), resolved.config[name])
     config = resolved.config | as_texts(launch)
-    case = Case(resolved.case, options, config, resolved.build_hash)
+    case = Case(resolved.case, options, config, resolved.build_hash, resolved.checksums)
     if "mpi" in launch:
         case.environment = dict(file.content["mpi"][launch["mpi"]])
         case.launcher = case.environment.pop("launcher", "")

@@ -56,6 +56,7 @@ class Task:
     then: Callable[[Task, Outcome], list[Task] | None] | None = None
     again: bool = False  # an outdated result is replaced, whatever the settings say
     log: Path | None = None  # replaces the log beside the result
+    shows_accuracy: bool = True
     fraction_saved: float = field(default=0.0, init=False)  # the work in its checkpoint
 
     def file(self, suffix: str) -> Path:
@@ -345,7 +346,8 @@ class Runner:
         self._last_line = time.monotonic()
         total = str(self._total())
         count = f"[{len(self._outcomes):{len(total)}}/{total}]"
-        say(f"{count} {state_text(outcome.state)} {duration(seconds):>5} {_accuracy(outcome):>7}  {task.case.label}")
+        accuracy = _accuracy(outcome) if task.shows_accuracy else ""
+        say(f"{count} {state_text(outcome.state)} {duration(seconds):>5} {accuracy:>7}  {task.case.label}")
         if outcome.state in FAILURES:
             self.fail(f"  {outcome.reason}")
         elif outcome.state == "RUNNING":

@@ -31,6 +31,7 @@ KEYS: dict[str, type | tuple[type, ...]] = {
 }
 FOLDER_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 DATA_CHECKSUM = "dataset:checksum"  # among the defaults of a learning rate, unless its dataset is the published one
+DEFAULT_HOLDOUT = "default"  # among the trials of a learning rate: tune.py has chosen the size
 
 
 class SweepFile:
@@ -126,7 +127,8 @@ class SweepFile:
         self.current_tasks.pop(key, None)  # the trials have built it since
         in_key = self._options_in_key(choice)
         case = {name: text for name, text in self._tuned_case(choice).items() if in_key.get(name) != text}
-        rate = rates_file.Rate(key, value, case, self._trials(), self.current_defaults.get(key, {}), sorted(sources))
+        defaults = self.current_defaults.get(key, {})
+        rate = rates_file.Rate(key, value, case, self._trials(choice), defaults, sorted(sources))
         rates_file.append(self.rates_path, rate, comment)
 
     def for_trials(self) -> SweepFile:
@@ -135,6 +137,15 @@ class SweepFile:
         if "seed" in self.tune:
             copy.overrides.pop("seed", None)
         return copy
+
+    def needs_holdout(self, choice: dict) -> bool:
+        """Returns whether the trials of a choice would be scored on the test set, though nobody has asked for that."""
+        options = self.defaults | choice | self.overrides
+        if "holdout" in self.tune | self.overrides or not same_value(str(options.get("holdout", 0)), "0"):
+            return False
+        trial = options | self.tune | self.overrides
+        names = {str(trial.get(name)).lower().partition(":")[0] for name in ("dataset", "model")}
+        return "quadratics" not in names  # they have no test set
 
     def untuned(self) -> dict[str, dict]:
         """Returns those of rate_keys() that have no learning rate for their current case."""
@@ -168,9 +179,11 @@ class SweepFile:
         data = str(options.get("data", ""))
         return {name: rates_file.option_text(value, data) for name, value in options.items() if name not in ignored}
 
-    def _trials(self) -> dict[str, str]:
+    def _trials(self, choice: dict) -> dict[str, str]:
         options = {name: value for name, value in self.tune.items() if name not in KEEP_THE_RATE}
         options |= {name: value for name, value in self.overrides.items() if name in options and name != "seed"}
+        if self.needs_holdout(choice):
+            options["holdout"] = DEFAULT_HOLDOUT
         options["lr"] = " ".join(f"{rate:g}" for rate in self.rates)
         return {name: rates_file.option_text(value) for name, value in options.items()}
 
@@ -178,8 +191,11 @@ class SweepFile:
         """Returns a phrase for each difference between a choice and the case that a learning rate was tuned for."""
         if not rate.trials:
             return ["the rates file does not name its case"]
-        trial_changes = rates_file.differences(rate.trials, self._trials())
+        inherited = {"holdout": self._tuned_case(choice).get("holdout", "0")}
+        trial_changes = rates_file.differences(inherited | rate.trials, inherited | self._trials(choice))
         phrases = {name: f"in the trials {phrase}" for name, phrase in trial_changes.items()}
+        if trial_changes.get("holdout") == f"holdout was 0 and is {DEFAULT_HOLDOUT}":
+            phrases["holdout"] = "it was chosen on the test set, which needs holdout = 0 in [tune]"
         phrases |= self._option_changes(rate, choice)
         current = self.current_defaults.get(rate.key, {})
         if current and not rate.defaults:
@@ -210,7 +226,12 @@ class SweepFile:
         for name in stated_then | stated | defaults:
             now = (defaults | stated if name in stated_then else defaults | stated | config).get(name)
             is_known = name in then or name in ("task", "data")  # these have no value in the table
-            if is_known and name != DATA_CHECKSUM and not same_value(then.get(name), now):
+            if not is_known or name == DATA_CHECKSUM or same_value(then.get(name), now):
+                continue
+            if name.endswith(":checksum"):
+                option = name.partition(":")[0]
+                phrases.setdefault(option, f"the sources of the {option} have changed")
+            else:
                 whose = "" if name in stated_then | stated else "the driver's default of "
                 phrases[name] = f"{whose}{name} was {then.get(name, 'not set')} and is {now or 'not set'}"
         return phrases

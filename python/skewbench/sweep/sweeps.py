@@ -53,13 +53,22 @@ def load(file: SweepFile, only: str, build_tasks: bool = False) -> Sweep:
     With `build_tasks`, it runs the user's task(), to check that it is the one that was tuned.
     """
     with Spinner("Preparing the cases"):
-        check_tasks(file, build_tasks)
+        check_rates(file, build_tasks)
         sweep = Part(file, only).sweep(untuned="error")
     if not sweep.cases:
         raise Error(f"no case of {file.path} matches '{only}'")
     if not only and not file.overrides:
         sweep_cases.check_findings(file, sweep.cases)
     return sweep
+
+
+def check_rates(file: SweepFile, build_tasks: bool = True) -> None:
+    """Does check_tasks(). If a learning rate has expired with its task, its results are recorded as outdated too."""
+    check_tasks(file, build_tasks)
+    if file.untuned().keys() & file.current_tasks.keys():
+        as_in_reports = Part(file.with_overrides([])).sweep()  # the copy has built no task
+        for case in as_in_reports.cases:
+            current_task.checked(case, sweep_cases.find_case(RUNS / file.name, case))
 
 
 def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
@@ -88,10 +97,11 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
     began = time.monotonic()
     folder = RUNS / sweep.name
     snapshot = case_state.Folder(folder)
-    known = stored.outcomes() if runner.settings.store else {}
+    builds = {case.name: case.build_hash for case in sweep.cases}
+    known = stored.checked_outcomes(stored.runs(), builds) if runner.settings.store else {}
     tasks, multi_node = [], 0
     for case in sweep.cases:
-        if case.name in known:
+        if case.name in known and not runner.is_due(known[case.name]) and not _is_edited(case, snapshot, dry_run):
             continue
         outcome = sweep_cases.find_case(folder, case, snapshot)
         if repeated is not None and case.runs_user_code and re.search(repeated, case.name):
@@ -122,6 +132,14 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
     explain_kept_results(outcomes)
     for message in sweep_cases.missing_models(folder, sweep.cases):
         runner.fail(message)
+
+
+def _is_edited(case: Case, snapshot: case_state.Folder, dry_run: bool) -> bool:
+    """Returns whether a case's result shows a change of the user's modules or data, which a stored run cannot."""
+    if not case.runs_user_code:
+        return False
+    outcome = sweep_cases.find_case(snapshot.folder, case, snapshot)
+    return bool((outcome if dry_run else current_task.checked(case, outcome)).edited)
 
 
 def _start_over(case: Case, outcome: Outcome, folder: Path, dry_run: bool) -> Outcome:

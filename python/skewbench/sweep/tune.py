@@ -1,19 +1,22 @@
 """Searches the learning rates of a sweep with a [tune] table, and writes them to FILE.rates.toml (docs/sweeps.md).
 
 The best one gives the highest final mean worker accuracy or, on quadratics, the fewest steps to the target.
-Other tasks without an accuracy compare the averaged model's loss. A diverged run ranks last.
+Trials at 100 %, and other tasks without an accuracy, compare the averaged model's loss. A diverged run ranks last.
 """
 
 from __future__ import annotations
 
+import functools
 import math
 import os
 import re
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
 
 from skewbench import Error, file_names, paths, user_sources
 from skewbench.file_names import LAUNCH
+from skewbench.launch import cleanup
 from skewbench.launch.progress import say
 from skewbench.paths import WORK
 from skewbench.results import user_code
@@ -26,6 +29,10 @@ from skewbench.sweep.sweep_file import SweepFile
 FOLDER = WORK / "results/tuning"
 MAX_MOVES = 30  # along the grid, before a search gives up
 TUNING_SEED = 100  # of a new [tune] table, unless the sweep reports that seed
+HOLDOUT_FRACTION = 0.1  # of the training set, unless [tune] states a holdout
+MAX_HOLDOUT = 10_000  # enough for a standard error of half a point
+# The options that decide the size of the training set, and whether one worker can take a step on it.
+DATA_OPTIONS = ("dataset", "data", "task", "model", "norm", "batch", "seed", "device")
 
 
 class TrialScore(NamedTuple):
@@ -82,27 +89,33 @@ def trial_score(outcome: Outcome) -> TrialScore:
     if math.isinf(steps):  # it missed the target
         return TrialScore((-steps, -loss), f"{steps:g} steps")
     accuracy = float(run.accuracy_percent()[-1])
+    if accuracy == 100:  # as on a small holdout, where many learning rates tie
+        return TrialScore((accuracy, -loss), f"100.00 % and loss {loss:.4g}")
     if not math.isnan(accuracy):
         return TrialScore((accuracy,), f"{accuracy:.2f} %")
     return TrialScore((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
 
 
-def add_tune_table(path: str, holdout: int, overrides: list[str]) -> None:
+def add_tune_table(path: str, holdout: int | None, overrides: list[str]) -> None:
     """Appends a [tune] table to a sweep file, with a grid around its current learning rate.
 
-    The trials validate on `holdout` training samples. A file that has such a table is left alone, so the same command
-    resumes. Raises Error, without changing the file, if it has another table or no case to tune.
+    The trials validate on `holdout` training samples, or on the default number. A file that has such a table is left
+    alone, so the same command resumes. Raises Error, without changing the file, if its table has another holdout,
+    or if it has no case to tune.
     """
     file = sweep_file.load(path, overrides)
     if "tune" in file.content:
-        if file.tune.get("holdout", 0) != holdout:
+        if holdout not in (None, file.tune.get("holdout")):
             raise Error(f"{path} already has a [tune] table; set holdout = {holdout} there, or omit --holdout")
         return
-    trials = [choice | {"holdout": holdout} for choice in file.choices if "lr" not in choice | file.overrides]
+    stated = {} if holdout is None else {"holdout": holdout}
+    trials = [choice | stated for choice in file.choices if "lr" not in choice | file.overrides]
     if not trials:
         raise Error(f"{path} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
     rate = float(cases_of(file, trials)[0].config["lr"])
-    table = f"\n[tune]\nlr = [{rate / 2:g}, {rate:g}, {rate * 2:g}]\nholdout = {holdout}\n"
+    table = f"\n[tune]\nlr = [{rate / 2:g}, {rate:g}, {rate * 2:g}]\n"
+    if stated:
+        table += f"holdout = {holdout}\n"
     seeds = [(file.defaults | choice).get("seed") for choice in file.choices]
     if None not in seeds:
         table += f"seed = {max(TUNING_SEED, *(int(str(seed)) + 1 for seed in seeds))}\n"
@@ -119,6 +132,11 @@ def _check_writable(file: SweepFile) -> None:
         raise Error(f"{path} cannot be written: copy the sweep file to a folder of your own")
 
 
+@functools.cache  # searches on the same data share their run
+def _scratch_folder() -> Path:
+    return Path(cleanup.process_folder())
+
+
 class Search:
     """The search for one learning rate. `key` names it in the rates file, and `choice` holds its [[grid]] values."""
 
@@ -127,6 +145,7 @@ class Search:
         self.file = file
         self.key = key
         self.options = {name: value for name, value in choice.items() if name not in LAUNCH}
+        self.holdout: dict[str, int] = {}  # the option, if the search chooses it
         self.dependents: list[Search] = []  # the searches that start from this one's result
         self.start = len(file.rates) // 2
         self.scores: dict[int, TrialScore] = {}
@@ -139,6 +158,8 @@ class Search:
 
     def next_tasks(self) -> list[Task]:
         """Climbs as far as the known scores allow. Returns the next trial or, at the top, those of the dependents."""
+        if self.file.needs_holdout(self.options) and not self.holdout:
+            return [self._measure_training_set()]
         try:
             best = climb(self._known_score, self.start)
         except NotTried as missing:
@@ -154,6 +175,26 @@ class Search:
             raise NotTried(index)
         return self.scores[index].key
 
+    def _measure_training_set(self) -> Task:
+        """Returns a run of one step, which sets the holdout. Only a run knows the size of every dataset and task."""
+
+        def record(_task: Task, outcome: Outcome) -> list[Task]:
+            if not outcome.finished:
+                return self._start_dependents(self.start)
+            rows = outcome.required_run.rows
+            samples = round(rows["samples"][-1] / rows["epoch"][-1]) + 1  # and the one that it has held out
+            self.holdout = {"holdout": min(math.ceil(HOLDOUT_FRACTION * samples), MAX_HOLDOUT)}
+            return self.next_tasks()
+
+        trial = self.file.defaults | self.options | self.file.tune | self.file.for_trials().overrides
+        options = {name: trial[name] for name in DATA_OPTIONS if name in trial}
+        options |= {"workers": 1, "epochs": "1steps", "holdout": 1}
+        (case,) = cases_of(SweepFile({"name": self.file.name, "grid": [options]}, path=self.file.path), [options])
+        case.label = "the size of the training set"
+        log = FOLDER / self.file.name / f"{case.stem}.log"
+        log.parent.mkdir(parents=True, exist_ok=True)
+        return Task(case, _scratch_folder(), then=record, log=log, shows_accuracy=False)
+
     def _trial(self, index: int) -> Task:
         def record(_task: Task, outcome: Outcome) -> list[Task]:
             if not outcome.finished:
@@ -164,7 +205,8 @@ class Search:
             self.scores[index] = trial_score(outcome)
             return self.next_tasks()
 
-        (case,) = cases_of(self.file.for_trials(), [self.options | self.file.tune | {"lr": self._rate(index)}])
+        options = self.options | self.file.tune | self.holdout | {"lr": self._rate(index)}
+        (case,) = cases_of(self.file.for_trials(), [options])
         case.stem = file_names.stem(case.name, case.config, [*self.options, "lr"])
         short_key = re.sub(r"\b(algorithm|skew|topology)=", "", self.key)  # their values are unambiguous
         case.label = f"{short_key} lr={self._rate(index):g}"

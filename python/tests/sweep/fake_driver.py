@@ -38,7 +38,7 @@ read_options() {
 }
 if [ "$1" = --list ]; then
   printf 'model\tlenet\ta network\n'
-  for name in lr workers skew epochs seed trajectory device; do printf 'option\t%s\tsomething\n' $name; done
+  for name in lr workers skew epochs seed trajectory device holdout; do printf 'option\t%s\tsomething\n' $name; done
   exit 0
 fi
 if [ "$1" = --show-configs ]; then

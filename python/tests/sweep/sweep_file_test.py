@@ -186,6 +186,22 @@ def test_a_learning_rate_depends_on_values_and_not_on_who_chose_them(half_tuned,
     assert not change or change in file.why_untuned("skew=iid")
 
 
+@pytest.mark.parametrize("option", ["algorithm", "model"])
+def test_a_learning_rate_ends_with_an_edit_of_its_cpp_sources(half_tuned, option):
+    text = half_tuned.rates_path.read_text()
+    half_tuned.rates_path.write_text(re.sub(rf" {option}:checksum=\w+", f" {option}:checksum=edited", text))
+    assert half_tuned.tuned() == {}
+    assert f"the sources of the {option} have changed" in half_tuned.why_untuned("skew=iid")
+
+
+def test_descriptions_may_have_several_lines(tmp_path):
+    text = 'name = "s"\nReason = """\nOne.\r\n\tTwo.\n"""\nbrief = "a\\nb"\ngrid = [{}]\n[[finding]]\n'
+    text += 'statement = "c\\nd"\nmetric = "accuracy"\nof = { skew = "iid" }\nabove = 1'
+    (tmp_path / "s.toml").write_text(text)
+    content = sweep_file.load(tmp_path / "s.toml").content
+    assert (content["reason"], content["brief"], content["finding"][0]["statement"]) == ("One. Two.", "a b", "c d")
+
+
 def test_stating_the_value_of_a_learning_rate_needs_no_driver(half_tuned):
     file = sweep_file.SweepFile(TUNED | {"defaults": {"batch": 32, "gained-since": "off"}}, half_tuned.rates_path)
     assert file.tuned() == {"skew=iid": 0.2}

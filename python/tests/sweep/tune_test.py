@@ -14,7 +14,7 @@ from tests.fixture import write_file
 from tests.results.example_results import write_example
 from tests.sweep.fake_driver import TRAIN, Workspace
 
-TUNE = "[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\n"
+TUNE = "[tune]\nlr = [0.1, 0.2, 0.4]\nepochs = 1\nholdout = 0\n"
 
 
 @pytest.fixture
@@ -33,6 +33,14 @@ def test_without_accuracy_the_lowest_loss_wins(tmp_path):
         run = read_run(path)
         scores.append(tune.trial_score(Outcome(run.config, run.case, run.verdict, run)))
     assert max(scores) == ((-1,), "loss 1")
+
+
+def test_the_loss_decides_between_perfect_accuracies(tmp_path):
+    keys = []
+    for rate, loss in {"0.1": 2, "0.2": 1}.items():
+        run = read_run(write_example(tmp_path, {"lr": rate}, accuracy=[[1, 1]] * 2, loss_of_average=[9, loss]))
+        keys.append(tune.trial_score(Outcome(run.config, run.case, run.verdict, run)).key)
+    assert (99.9,) < keys[0] < keys[1]
 
 
 @pytest.mark.parametrize("distance_to_cliff", [1, 2, 100])
@@ -125,7 +133,7 @@ def test_a_search_continues_after_a_failed_trial(work):
 def test_a_learning_rate_names_the_overrides_that_it_was_tuned_with(work):
     work.write(TUNE + '[[grid]]\nskew = "iid"\n')
     work.sweep("tune", "--set", "workers=4")
-    assert "workers was 4 and is not set" in work.sweep("run", code=1)
+    assert "workers was 4 and is 16" in work.sweep("run", code=1)
     assert "--lr 0.05" in work.sweep("run", "--dry-run", "--set", "workers=4")
 
 
@@ -152,6 +160,35 @@ def test_an_edited_helper_is_tuned_again_with_new_trials(cli, tmp_path):
     assert list(sweep_file.load(path).tuned().values()) == [10 * before]
 
 
-def test_a_sweep_without_a_tune_table_is_refused(work):
-    work.write('[[grid]]\nskew = "iid"\n')
-    assert "needs a [tune] table" in work.sweep("tune", code=1)
+REAL = """name = "s"
+ranks = 1
+defaults = { model = "logistic", workers = 2, epochs = "2steps", seed = 1 }
+tune = { lr = [0.0001, 0.1] }
+grid = [{ dataset = "synthetic:4x4x1,10,805,50" }]
+"""
+
+
+def test_trials_hold_out_a_tenth_by_default(cli, tmp_path):
+    path = write_file(tmp_path / "s.toml", REAL)
+    assert "1 of 1 learning rates" in cli("sweep", "tune", path).stdout
+    assert {read_run(trial).config["holdout"] for trial in tmp_path.glob("results/tuning/s/*.h5")} == {"81"}
+    assert "--holdout" not in cli("sweep", "run", path, "--dry-run").stdout
+
+
+@pytest.mark.parametrize(
+    "case, table, is_valid",
+    [
+        ({}, {}, False),
+        ({"holdout": 0}, {}, False),
+        ({}, {"holdout": 0}, True),
+        ({"holdout": 50}, {}, True),
+        ({"dataset": "quadratics"}, {}, True),
+    ],
+)
+def test_a_learning_rate_from_the_test_set_needs_the_files_consent(tmp_path, case, table, is_valid):
+    content = {"name": "s", "defaults": case, "grid": [{"skew": "iid"}], "tune": {"lr": [1, 2]} | table}
+    stated = "".join(f'case.{name} = "{value}"\n' for name, value in case.items()) or "case = {}\n"
+    rates_path = write_file(tmp_path / "r.toml", f'[[tuned]]\n{stated}trials.lr = "1 2"\nrates."skew=iid" = 2')
+    file = sweep_file.SweepFile(content, rates_path)
+    assert bool(file.tuned()) == is_valid
+    assert is_valid or "chosen on the test set" in file.why_untuned("skew=iid")
