@@ -197,6 +197,8 @@ std::string config_text(const Settings& settings) {
   std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
   if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
   std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);
+  text += fmt::format("algorithm:checksum\t{}\nmodel:checksum\t{}\n",
+                      algorithm_hash(settings.options.text("algorithm")), model_hash(settings.options.text("model")));
   for (const auto& [name, value] : result_config(settings)) text += fmt::format("{}\t{}\n", name, value);
   return text;
 }
