@@ -15,7 +15,7 @@ from skewbench.results import liveness, stored
 from skewbench.results.results_file import Run
 from skewbench.results.stored import StoredRun
 from skewbench.spinner import Spinner
-from skewbench.sweep import driver, sweep_cases
+from skewbench.sweep import sweep_cases
 from skewbench.sweep.expansion import expand
 from skewbench.sweep.runner import Runner, Settings, Task
 from skewbench.sweep.sweep_file import SweepFile
@@ -49,20 +49,9 @@ def case_lines(case: str) -> str:
     return layout.wrap(case.replace("/", "/ "), "  ").replace("/ ", "/")
 
 
-def case_options(original: StoredRun) -> dict:
-    """Returns every option of a stored run, so that the driver chooses none. A newer option has its table's value."""
-    (standard,) = driver.resolve([{}])
-    if isinstance(standard, Error):
-        raise standard
-    newer = {
-        name: value for name, value in driver.table_values().items() if name in standard.config.keys() - original.config
-    }
-    return {name: value for name, value in newer.items() if value != "false"} | original.sweep_options()
-
-
 def train_again(runner: Runner, original: StoredRun, overrides: list[str]) -> Run | None:
     """Returns the new run, or None if it failed or was stopped. Only then do its log and checkpoint remain."""
-    content = {"name": "rerun", "grid": [case_options(original)]}
+    content = {"name": "rerun", "grid": [original.sweep_options()]}
     (case,) = expand(SweepFile(content, overrides=overrides)).cases
     if case.options.get("save-model", "none") != "none":
         raise Error("a rerun keeps no file; to get the model, use `skewbench train --case CASE --save-model average`")

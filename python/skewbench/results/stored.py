@@ -22,9 +22,9 @@ import numpy as np
 from skewbench import Error, atomic_file, paths
 from skewbench.file_names import LAUNCH
 from skewbench.option_values import NOT_PART_OF_A_CASE
-from skewbench.results import liveness, results_file, step_counts
+from skewbench.results import builds, liveness, results_file, step_counts
 from skewbench.results.input_names import stated_skew, stated_topology
-from skewbench.results.outcome import Outcome
+from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome
 from skewbench.results.results_file import Run
 
 FOLDER = paths.WORK / "results/stored"  # add() writes here
@@ -105,7 +105,8 @@ class StoredRun(Run):
 
     @property
     def is_shipped(self) -> bool:
-        return self.path.parent.resolve() == SHIPPED.resolve()
+        """Whether it is one of the suite's own runs. In a clone, the user's are in the same folder."""
+        return builds.version(self) == builds.STORED and self.path.parent.resolve() == SHIPPED.resolve()
 
     @functools.cached_property
     def comm_trace(self) -> str:
@@ -146,9 +147,13 @@ class StoredRun(Run):
         return np.hstack([self.recorded[name] for name in STAR])
 
     def sweep_options(self) -> dict:
-        """Returns the [[grid]] of a sweep file that runs this case again, without its launch settings."""
+        """Returns the [[grid]] of a sweep file that runs this case again, without its launch settings.
+
+        It states the options that are newer than the run too, so that the driver chooses none.
+        """
+        config = CHOSEN_BY_CASE | self.config
         switches = {"true": True, "false": False, "": False}
-        options = {name: switches.get(value, value) for name, value in self.config.items() if name not in LAUNCH}
+        options = {name: switches.get(value, value) for name, value in config.items() if name not in LAUNCH}
         options["skew"] = stated_skew(self.config)
         options["topology"] = stated_topology(self.config)
         if ".py@" in self.config["algorithm"]:

@@ -222,7 +222,7 @@ class SweepFile:
         then = self.table_values | rate.defaults | stated_then
         defaults = self.current_defaults.get(rate.key, {})
         config = self.current_configs.get(rate.key, {})
-        phrases = {}
+        phrases: dict[str, str] = {}
         for name in stated_then | stated | defaults:
             now = (defaults | stated if name in stated_then else defaults | stated | config).get(name)
             is_known = name in then or name in ("task", "data")  # these have no value in the table

@@ -9,10 +9,10 @@ from collections import Counter
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from skewbench import Error
+from skewbench import Error, file_names
 from skewbench.launch.progress import duration, say
 from skewbench.results import stored, user_code
-from skewbench.results.outcome import Outcome, state_text
+from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
 from skewbench.spinner import Spinner
 from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.case import Case
@@ -59,7 +59,29 @@ def load(file: SweepFile, only: str, build_tasks: bool = False) -> Sweep:
         raise Error(f"no case of {file.path} matches '{only}'")
     if not only and not file.overrides:
         sweep_cases.check_findings(file, sweep.cases)
+    _explain_chosen_values(sweep)
     return sweep
+
+
+def _explain_chosen_values(sweep: Sweep) -> None:
+    """Says if cases without files have run before, with the table's values where the driver chooses others."""
+    files = map(file_names.FILE.fullmatch, (path.name for path in (RUNS / sweep.name).glob("*")))
+    ids = {file["stem"].rpartition("-")[2] for file in files if file and file["kind"] != "log"}
+    others = ids - {case.id for case in sweep.cases}
+    count, options = 0, set()
+    for case in sweep.cases:
+        chosen = [name for name in CHOSEN_BY_CASE if name not in case.options and f"/{name}=" in case.text]
+        with_table_values = re.sub(rf"/({'|'.join(chosen)})=\w+", "", case.name)
+        if case.id not in ids and file_names.run_id(with_table_values) in others:
+            count += 1
+            options.update(chosen)
+    if count:
+        lines = " and ".join(f'{name} = "{CHOSEN_BY_CASE[name]}"' for name in sorted(options))
+        say(
+            f"{count} of the cases have run with other values than the driver chooses for them, and count as new. "
+            f"Their files stay. To use these instead, state {lines} in [defaults].",
+            sys.stderr,
+        )
 
 
 def check_rates(file: SweepFile, build_tasks: bool = True) -> None:

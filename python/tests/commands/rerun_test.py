@@ -67,7 +67,7 @@ def test_the_python_files_of_stored_runs_are_found_from_any_folder(tmp_path, mon
             run_by_file[file] = run
     runs = list(run_by_file.values())
     assert len(runs) >= 5
-    answers = driver.resolve([inputs.driver_options(rerun.case_options(run)) for run in runs])
+    answers = driver.resolve([inputs.driver_options(run.sweep_options()) for run in runs])
     for run, answer in zip(runs, answers):
         assert not isinstance(answer, Error), answer
         assert answer.case == run.case

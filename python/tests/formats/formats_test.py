@@ -2,6 +2,7 @@
 
 import csv
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -9,7 +10,6 @@ import numpy as np
 import pytest
 
 from skewbench.bench import comm_results
-from skewbench.commands import rerun
 from skewbench.results import stored
 from skewbench.results.results_file import COLUMNS, read_run
 from skewbench.sweep import sweep_file
@@ -90,13 +90,13 @@ def test_a_benchmark_result(folder):
 
 def test_tuned_learning_rates_stay_valid_for_their_cases(folder):
     sweep = expand(sweep_file.load(folder / "study.toml", OLD_VALUES))
-    assert [case.text for case in sweep.cases] == [run.case for run in stored.read(folder / "results/stored/study.csv")]
+    assert [case.text for case in sweep.cases] == [run.case for run in stored.read(folder / "study.csv")]
     assert [case.config["lr"] for case in sweep.cases] == ["0.2", "0.2"]
     assert expand(sweep_file.load(folder / "study.toml"), untuned="skip").cases == []
 
 
 def test_stored_runs(folder):
-    gossip, diloco = stored.read(folder / "results/stored/study.csv")
+    gossip, diloco = stored.read(folder / "study.csv")
     assert (gossip.id, diloco.id, gossip.revision[:8]) == ("13b3c457", "e8b4cec8", "2da518fe")
     assert gossip.accuracy_percent() == pytest.approx([12.5, 89.6875, 92.8125])
     assert diloco.accuracy_percent("worst") == pytest.approx([12.5, 25, 76.25])
@@ -108,7 +108,23 @@ def test_stored_runs(folder):
 
 
 def test_a_rerun_gets_no_newer_default(folder):
-    runs = stored.read(folder / "results/stored/study.csv")
-    grid = list(map(rerun.case_options, runs))
+    runs = stored.read(folder / "study.csv")
+    grid = [run.sweep_options() for run in runs]
     cases = cases_of(sweep_file.SweepFile({"name": "s", "grid": grid}), grid)
     assert [case.text for case in cases] == [run.case for run in runs]
+
+
+def test_a_sweep_says_how_to_keep_the_results_of_former_defaults(folder, cli):
+    results = folder / "results/runs/old"
+    results.mkdir(parents=True)
+    shutil.copy(folder / "finished.h5", results / f"any-{read_run(folder / 'finished.h5').id}.h5")
+    config = read_run(folder / "finished.h5").config
+    names = ("dataset", "model", "workers", "skew", "algorithm", "batch", "lr", "epochs", "eval-every")
+    sweep = 'name = "old"\ngrid = [{}]\n[defaults]\n' + "".join(f'{name} = "{config[name]}"\n' for name in names)
+    (folder / "old.toml").write_text(sweep)
+    status = cli("sweep", "status", "old.toml")
+    assert "1 missing" in status.stdout
+    advice = re.findall(r'[\w-]+ = "\w+"', " ".join(status.stderr.split()))
+    assert advice == ['last-round = "open"', 'shard-order = "sequential"']
+    (folder / "old.toml").write_text(sweep + "\n".join(advice))
+    assert "1 outdated" in cli("sweep", "status", "old.toml").stdout

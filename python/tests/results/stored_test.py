@@ -11,7 +11,6 @@ import numpy as np
 import pytest
 
 from skewbench import Error, paths
-from skewbench.commands import rerun
 from skewbench.papers import agreement, comparison, paper_runs, published, tables
 from skewbench.report import figures, metrics, table
 from skewbench.report.evaluations import evaluation_rows
@@ -197,7 +196,7 @@ def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
     assert len({run.id for run in runs}) == len({run.name for run in runs}) > 3000
     # A renamed option or a changed default would orphan them. Published splits and STL-FW need a dataset.
     samples = {run.sweep: run for run in runs if "/file:" not in run.case}.values()
-    grid = list(map(rerun.case_options, samples))
+    grid = [run.sweep_options() for run in samples]
     cases = cases_of(SweepFile({"name": "s", "reason": "r", "grid": grid}), grid)
     assert [case.text for case in cases] == [run.case for run in samples]
 
