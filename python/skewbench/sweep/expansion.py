@@ -113,7 +113,9 @@ def expand(file: SweepFile, untuned: str = "error") -> Sweep:
             choices.append(choice | {"lr": file.rates[0]})
         elif untuned == "error":
             settings = "".join(f" --set {name}={shlex.quote(value)}" for name, value in file.overrides.items())
-            raise Error(f"{file.path}: {file.why_untuned(key)}; run `skewbench sweep tune {file.path}{settings}`")
+            why = file.why_untuned(key)
+            keep = "state the former values in [defaults], or " if "the driver's default of" in why else ""
+            raise Error(f"{file.path}: {why}; {keep}run `skewbench sweep tune {file.path}{settings}`")
     distinct: dict[str, Case] = {}
     for case in cases_of(file, choices):
         first = distinct.setdefault(case.name, case)
