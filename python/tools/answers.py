@@ -115,6 +115,8 @@ def train(problem: dict, options: dict) -> Trajectory:
             for name, values in problem.items():
                 file[name] = np.array(values, float)
         options = {
+            "weights": "metropolis",
+            "last-round": "open",  # every step follows the method's rule
             **options,
             "dataset": f"file:{folder}/problem.h5",
             "model": "quadratics",

@@ -46,7 +46,7 @@ EXAMPLES = [
     Example(1, "all_reduce_sgd", "alexnet", "--norm none --workers 2 --topology complete --optimizer adam"),
     Example(2, "sgp", "mlp", "--workers 4 --topology exponential_one_peer"),
     Example(2, "choco", "mlp", "--workers 4 --codec top_k"),
-    Example(1, "fedavg:every=2", "lenet5", "--norm batch_renorm --workers 3 --topology complete"),
+    Example(1, "fedavg:every=3", "lenet5", "--norm batch_renorm --workers 3 --topology complete"),
     Example(3, "dgc", "logistic", "--workers 3 --topology complete"),
     Example(2, "splitnn", "lenet5", "--norm batch --running-stats frozen --workers 3 --topology star"),
 ]

@@ -44,7 +44,7 @@ class Length(RunTest):
         self.assertEqual(arrays["step"].tolist(), [0, 4, 9, 13, 17])
         self.assertEqual(arrays["epoch"].tolist(), (arrays["samples"] / 84).tolist())
 
-    def test_a_run_that_ends_between_two_averages_warns(self):
+    def test_a_run_that_is_told_to_end_between_two_averages_warns(self):
         expected = {
             "fedavg:every=4": "^$",
             "fedavg:every=3": "between two averages .* step 6",
@@ -58,7 +58,7 @@ class Length(RunTest):
         for algorithm, pattern in expected.items():
             with self.subTest(algorithm):
                 path = self.folder / f"{algorithm}.h5"
-                output = self.run_train({**SMALL, "topology": "complete", "algorithm": algorithm}, 1, path)
+                output = self.run_train({**SMALL, "last-round": "open", "algorithm": algorithm}, 1, path)
                 with h5py.File(path, "r") as file:
                     warning = read_attributes(file["environment"]).get("warning", "")
                 self.assertRegex(warning, pattern)
