@@ -93,11 +93,15 @@ def require_within(a: CommResult, b: CommResult, percent: float) -> str:
     if missing and dropped and dropped != a.facts.get("dropped"):
         raise Error(f"B lacks {missing} of A's timed rows, and has dropped combinations: {dropped}")
     judged = [pair for pair in pairs if _is_judged(*pair)]
-    if not judged:
-        raise Error("no row can be judged: each is noisy, or has too few samples for an interval")
     slower = [right["case"] for left, right in judged if not ratio_interval(left, right)[0] <= 1 + percent / 100]
     if slower:
         raise Error(f"slower by more than {percent:g} % in {len(slower)} of {len(judged)} rows: {first_few(slower)}")
+    timed = sum(map(has_times, b.rows))
+    if not judged or 2 * len(judged) < timed:
+        raise Error(
+            f"only {len(judged)} of B's {timed} timed rows can be judged, and at least half must be: "
+            "the others are noisy, have too few samples for an interval, or match no row of A"
+        )
     return f"No row is slower by more than {percent:g} %. {len(judged)} of A's {len(a.rows)} rows could be judged."
 
 

@@ -145,7 +145,7 @@ def compare(a: Path, b: Path, tolerance: float | None) -> None:
         skewbench bench compare january.h5 february.h5 --tolerance 10
 
     It fails if no rows match. With --tolerance, it also fails if B is unfinished, if a row that A has timed was
-    dropped or has no time in B, or if every row is too noisy to judge.
+    dropped or has no time in B, or if most of B's rows cannot be judged, for example because they are noisy.
     """
     results = comm_results.read(a), comm_results.read(b)
     layout.show(compare_comm.comparison(*results))

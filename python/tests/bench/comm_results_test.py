@@ -129,7 +129,8 @@ class CommResultsTest(FolderTest):
         ([row(), row(bytes=4, verdict="INCORRECT")], {}, "a time in A, but none in B"),
         ([row()], {"dropped": "no NCCL"}, "B lacks 1 of A's timed rows, and has dropped combinations: no NCCL"),
         ([row()], {"incomplete": "yes"}, "is unfinished"),
-        ([row(verdict="NOISY", reason="busy")], {}, "no row can be judged"),
+        ([row(verdict="NOISY", reason="busy")], {}, "only 0 of B's 1 timed rows can be judged"),
+        ([row(), row(9e-3, bytes=4, verdict="NOISY", reason="busy"), row(bytes=8)], {}, "only 1 of B's 3 timed rows"),
         ([row(workers=3), row(hosts=2)], {}, "no rows match"),
     ],
 )
