@@ -3,14 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstdio>
-#include <cstring>
 #include <filesystem>
 #include <limits>
 #include <span>
 
 #include "bench/comm/limits.h"
+#include "kernels/base/partial_file.h"
 
 namespace skewbench::bench_comm {
 namespace {
@@ -163,17 +161,11 @@ std::string measure_links(const exchange::Communicator& all, const std::vector<s
 }
 
 std::string write_network(const std::string& stem, const std::string& text) {
-  std::error_code ignored;  // opening the file fails then
+  std::error_code ignored;  // writing the file fails then
   std::filesystem::create_directories(std::filesystem::absolute(stem).parent_path(), ignored);
   for (int number = 1;; ++number) {
     const std::string path = number == 1 ? stem + ".network.csv" : fmt::format("{}.network-{}.csv", stem, number);
-    std::FILE* const file = std::fopen(path.c_str(), "wx");
-    if (!file && errno == EEXIST) continue;
-    REQUIRE(file, "{} cannot be written: {}", path, std::strerror(errno));
-    const bool is_written = std::fputs(text.c_str(), file) >= 0;
-    const bool is_closed = std::fclose(file) == 0;
-    REQUIRE(is_written && is_closed, "{} cannot be written: {}", path, std::strerror(errno));
-    return std::filesystem::path(path).filename();
+    if (write_new_file(path, text)) return std::filesystem::path(path).filename();
   }
 }
 

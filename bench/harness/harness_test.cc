@@ -82,6 +82,15 @@ TEST(Results, OverwriteNothing) {
   }
 }
 
+TEST(Results, OfTwoRunsOnlyTheFirstWithARowGetsTheName) {
+  const TemporaryFolder folder;
+  Results first(folder.path("rows"), {}), second(folder.path("rows"), {});
+  first.add({{"case", "first"}});
+  EXPECT_THROW(second.add({{"case", "second"}}), Error);
+  first.finish();
+  EXPECT_EQ(file_bytes(folder.path("rows.csv")), "case\nfirst\n");
+}
+
 TEST(Results, KeepATextThatIsTooLongForAnAttribute) {
   const TemporaryFolder folder;
   const std::string text(70'000, 'x');

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 
 #include "kernels/base/error.h"
 #include "kernels/base/hdf5_handles.h"
@@ -52,10 +53,16 @@ std::string to_csv(const Columns& columns, bool is_heading) {
   return line;
 }
 
-std::FILE* open(const std::string& path) {
-  std::FILE* const file = std::fopen(path.c_str(), "wx");
-  REQUIRE(file, "{} cannot be written: {}", path, std::strerror(errno));
-  return file;
+/// Returns the path of a file that belongs to a result of this name, or an empty string.
+std::string existing_file(const std::string& name) {
+  std::error_code ignored;  // writing reports what is wrong with the folder
+  for (const char* suffix : {".h5", ".csv", ".jsonl", ".running.txt"})
+    if (std::filesystem::exists(std::filesystem::symlink_status(name + suffix, ignored))) return name + suffix;
+  return "";
+}
+
+[[noreturn]] void fail_as_taken(const std::string& path) {
+  fail("{} exists already and will not be overwritten; delete it, or give another --out", path);
 }
 
 /// Writes the values at one position of all rows as a dataset.
@@ -85,10 +92,7 @@ std::string to_json(const Columns& columns) {
 }
 
 void require_unused_name(const std::string& name) {
-  std::error_code ignored;  // writing reports what is wrong with the folder
-  for (const char* suffix : {".h5", ".csv", ".jsonl", ".running.txt"})
-    REQUIRE(!std::filesystem::exists(std::filesystem::symlink_status(name + suffix, ignored)),
-            "{}{} exists already and will not be overwritten; delete it, or give another --out", name, suffix);
+  if (const std::string path = existing_file(name); !path.empty()) fail_as_taken(path);
 }
 
 Results::Results(std::string name, Columns attributes) : name_(std::move(name)), attributes_(std::move(attributes)) {
@@ -98,30 +102,64 @@ Results::Results(std::string name, Columns attributes) : name_(std::move(name)),
   std::filesystem::create_directories(folder, error);
   REQUIRE(!error, "the folder {} cannot be written: {}", folder.string(), error.message());
   require_unused_name(name_);
-  lines_ = open(name_ + ".jsonl");
-  table_ = open(name_ + ".csv");
-  fmt::print(lines_, "{}\n", to_json(attributes_));
-  std::fflush(lines_);
-}
-
-Results::~Results() {
-  if (lines_) std::fclose(lines_);
-  if (table_) std::fclose(table_);
+  const PartialFile trial(folder);
+  std::ofstream file(trial.path());
+  file << to_json(attributes_) << std::flush;
+  REQUIRE(file.good(), "{}.jsonl cannot be written: {}", name_, std::strerror(errno));
 }
 
 void Results::add(Columns row) {
-  if (rows_.empty()) fmt::print(table_, "{}\n", to_csv(row, true));
-  fmt::print(lines_, "{}\n", to_json(row));
-  fmt::print(table_, "{}\n", to_csv(row, false));
-  const bool is_written = std::fflush(lines_) == 0 && std::fflush(table_) == 0;
-  REQUIRE(is_written, "{}.jsonl and .csv cannot be written: {}", name_, std::strerror(errno));
   rows_.push_back(std::move(row));
-  write_hdf5(/*is_complete=*/false);
+  const std::string heading = rows_.size() == 1 ? to_csv(rows_[0], true) + "\n" : "";
+  save(to_json(rows_.back()) + "\n", heading + to_csv(rows_.back(), false) + "\n", /*is_complete=*/false);
 }
 
-void Results::finish() const { write_hdf5(/*is_complete=*/true); }
+void Results::finish() { save("", "", /*is_complete=*/true); }
 
-void Results::write_hdf5(bool is_complete) const {
+void Results::save(const std::string& line, const std::string& table_line, bool is_complete) {
+  try {
+    append(".jsonl", has_hdf5_ ? line : to_json(attributes_) + "\n" + line);
+    append(".csv", table_line);
+    write_hdf5(is_complete);
+  } catch (const std::exception& error) {
+    fail("{}{}", error.what(), vacate_name());
+  }
+  for (auto& [suffix, bytes] : saved_bytes_) bytes = std::filesystem::file_size(name_ + suffix);
+}
+
+void Results::append(const std::string& suffix, const std::string& text) {
+  const std::string path = name_ + suffix;
+  if (!saved_bytes_.contains(suffix)) {
+    if (!write_new_file(path, text)) fail_as_taken(path);
+    saved_bytes_[suffix] = 0;
+    return;
+  }
+  std::ofstream file(path, std::ios::app);
+  file << text;
+  file.close();
+  REQUIRE(file.good(), "{} cannot be written: {}", path, std::strerror(errno));
+}
+
+/// After a failed save, lets the same command run again. Returns the end of the error message.
+std::string Results::vacate_name() {
+  std::error_code ignored;  // the first error says more
+  if (!has_hdf5_) {
+    for (const auto& [suffix, bytes] : saved_bytes_) std::filesystem::remove(name_ + suffix, ignored);
+    return "";
+  }
+  std::string kept;
+  for (int number = 1; kept.empty() || !existing_file(kept).empty(); ++number)
+    kept = fmt::format("{}.incomplete-{}", name_, number);
+  for (const auto& [suffix, bytes] : saved_bytes_) {
+    std::filesystem::resize_file(name_ + suffix, bytes, ignored);
+    std::filesystem::rename(name_ + suffix, kept + suffix, ignored);
+  }
+  std::error_code error;
+  std::filesystem::rename(name_ + ".h5", kept + ".h5", error);
+  return error ? "" : fmt::format("; {}.h5 has the earlier rows", kept);
+}
+
+void Results::write_hdf5(bool is_complete) {
   const std::string path = name_ + ".h5";
   const PartialFile partial(std::filesystem::absolute(path).parent_path());
   try {
@@ -135,7 +173,11 @@ void Results::write_hdf5(bool is_complete) const {
   } catch (const Error& error) {
     fail("{} cannot be written: {}", path, error.what());
   }
-  std::filesystem::rename(partial.path(), path);
+  if (has_hdf5_)
+    std::filesystem::rename(partial.path(), path);
+  else
+    rename_without_overwriting(partial.path(), path);
+  has_hdf5_ = true;
 }
 
 }  // namespace skewbench::harness

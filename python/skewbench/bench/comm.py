@@ -8,7 +8,7 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from skewbench import Error
@@ -19,6 +19,7 @@ from skewbench.launch.launch import option_value
 from skewbench.launch.progress import advise
 from skewbench.paths import relative
 from skewbench.report import layout
+from skewbench.results import liveness
 from skewbench.spinner import Spinner
 
 AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations", "--memory")
@@ -115,7 +116,9 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
         return code
 
     if not target.cluster:
-        return target.start([Step([program, *options], ranks, run=run_and_show)])
+        is_own_name = target.dry_run or stem == target.stem
+        with contextlib.nullcontext() if is_own_name else _exclusive_use(result):
+            return target.start([Step([program, *options], ranks, run=run_and_show)])
 
     target.check("comm_bench", options, ranks)
     draw = ["report", relative(result)]  # left to the user, since the job would hold all its nodes meanwhile
@@ -144,6 +147,18 @@ def _with_device_memory(options: list[str]) -> list[str]:
     if transports - HOST_ONLY_TRANSPORTS:
         memory_kinds.append("device")
     return [*options, "--memory=" + ",".join(memory_kinds)]
+
+
+@contextlib.contextmanager
+def _exclusive_use(result: Path) -> Iterator[None]:
+    """Makes commands with the same result take turns, so that none removes or shows that of another."""
+    lock = result.with_name(f".{result.name}.lock")
+    lock.parent.mkdir(parents=True, exist_ok=True)
+    try:
+        with liveness.exclusive_lock(lock):
+            yield
+    finally:
+        lock.unlink(missing_ok=True)
 
 
 def _remove_quick_result() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import secrets
 import shlex
 import subprocess
 import sys
@@ -11,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench import Error, paths
+from skewbench import Error, atomic_file, paths
 from skewbench.launch import launch
 from skewbench.launch.progress import say
 from skewbench.sweep import cluster_file, slurm
@@ -30,13 +31,9 @@ class Step:
     run: Callable[[list[str]], int] | None = None  # outside Slurm, runs the launch line in place of launch.run()
 
 
-def _unused_stem(name: str) -> Path:
-    """Returns the path of a new measurement's files, without their suffix. It contains a timestamp."""
-    while True:
-        stem = time.strftime(f"{name}-%Y%m%d-%H%M%S")
-        if not any(RESULTS.glob(f"{stem}*")):
-            return RESULTS / stem
-        time.sleep(0.1)  # a loop may submit several jobs in a second
+def _unique_stem(name: str) -> Path:
+    """Returns the path of a new measurement's files, without their suffix. Two commands may start in one second."""
+    return RESULTS / f"{name}-{time.strftime('%Y%m%d-%H%M%S')}-{secrets.token_hex(3)}"
 
 
 def run_check(command: list) -> str:
@@ -65,7 +62,7 @@ class Target:
         if self.cluster and not dry_run:
             slurm.require_slurm()
         self.build = self.cluster.build if self.cluster else paths.BUILD
-        self.stem = _unused_stem(name)
+        self.stem = _unique_stem(name)
         self._has_warned = False
         self._needs_gpu = False
 
@@ -144,8 +141,7 @@ class Target:
             print(text)
             return
         script = self.stem.with_suffix(".sh")
-        script.parent.mkdir(parents=True, exist_ok=True)
-        script.write_text(text + "\n")
+        atomic_file.write_text(script, text + "\n", overwrite=False)
         job = slurm.sbatch(script)
         print(f"`squeue -j {job}` shows whether the job is still waiting, and why")
         print(f"bench {self.name}: job {job} will write {self.stem.with_suffix('.out').relative_to(paths.WORK)}")

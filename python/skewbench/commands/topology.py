@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from skewbench import Error, paths
+from skewbench import Error, atomic_file, paths
 from skewbench.commands.shared import Group, ProgramCommand, write_program_options
 from skewbench.data.graphs import by_delay, edge_list, programs, stl_fw
 from skewbench.launch.progress import advise
@@ -76,11 +76,7 @@ def write(
     """Writes an edge list, describes it, and prints a command that trains on it. Raises Error if `out` exists."""
     with Spinner("Describing the graph"):
         lines = summary(text, workers, network, model, compute)  # bad options leave no file
-    try:
-        with open(out, "x", encoding="utf-8") as file:
-            file.write(text)
-    except FileExistsError:
-        raise Error(f"{out} already exists and will not be overwritten") from None
+    atomic_file.write_text(out, text, overwrite=False)
     options = {"topology": f"file:{out}", "workers": workers, "network": network or False, **train_options}
     for line in lines:
         click.echo(layout.wrap(line))

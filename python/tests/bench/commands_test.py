@@ -4,14 +4,17 @@ import math
 import os
 import re
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 
 import h5py
 import pytest
 
 from skewbench.bench import codec_costs, comm_results, compute, pytorch
+from skewbench.bench.target import Target
 from skewbench.launch import launch
 from skewbench.paths import BUILD
 from tests.fixture import capture, write_file
+from tools.testing import run_skewbench
 
 ONE_CORE = {"SLURM_JOB_CPUS_PER_NODE": "1"}
 PROGRAMS = {
@@ -51,6 +54,55 @@ def test_only_the_quick_result_is_ever_replaced(cli, tmp_path):
         write_file(tmp_path / path, "mine")
         assert "will not be overwritten" in cli(*quick, *options, code=1).stderr
         assert (tmp_path / path).read_text() == "mine"
+
+
+ONE_ROW = (
+    "--ranks",
+    "1",
+    "--operations",
+    "gossip",
+    "--topologies",
+    "ring",
+    "--transports",
+    "auto",
+    "--seconds",
+    "0.001",
+)
+
+
+def test_commands_that_start_together_show_only_their_own_result(tmp_path):
+    assert Target("comm").stem != Target("comm").stem
+
+    def run(size):
+        return run_skewbench("bench", "comm", *ONE_ROW, "--sizes", size, "--out", "same", cwd=tmp_path)
+
+    with ThreadPoolExecutor() as pool:
+        first, second = sorted(pool.map(run, ["4", "8"]), key=lambda done: done.returncode)
+    assert (first.returncode, second.returncode) == (0, 1)
+    assert "result: same.h5" in first.stdout and "result:" not in second.stdout
+    assert not list(tmp_path.glob(".*"))
+
+
+@pytest.mark.parametrize("fits", [0, 1])
+def test_a_full_disk_frees_the_name_and_keeps_whole_rows(tmp_path, fits):
+    """A limit on the size of files stands for the disk."""
+
+    def run(limit, out, sizes):
+        line = shlex.join(map(str, [BUILD / "bin/comm_bench", *ONE_ROW, "--sizes", sizes, "--out", out]))
+        return capture(["sh", "-c", f"trap '' XFSZ; exec prlimit --fsize={limit} {line}"], cwd=tmp_path)
+
+    if launch.mpi_library(BUILD / "bin/comm_bench") != launch.OPENMPI:
+        pytest.skip("MPICH's shared memory needs larger files")
+    assert run("unlimited", "one", "4")[0] == 0
+    limit = (tmp_path / "one.h5").stat().st_size + (1000 if fits else -1000)
+    code, output = run(limit, "b", ",".join(str(4 * count) for count in range(1, 40)))
+    assert code != 0 and "cannot be written" in output
+    left = sorted(path.name for path in tmp_path.iterdir() if path.stem != "one")
+    assert left == [f"b.incomplete-1.{suffix}" for suffix in ("csv", "h5", "jsonl") if fits]
+    if fits:
+        rows = comm_results.read(tmp_path / "b.incomplete-1.h5").rows
+        assert len((tmp_path / "b.incomplete-1.csv").read_text().splitlines()) == 1 + len(rows)
+    assert run("unlimited", "b", "4")[0] == 0
 
 
 def test_only_rows_on_the_same_edges_are_compared(cli, tmp_path):
