@@ -41,6 +41,13 @@ std::string compiler();
 /// Omits per-rank launcher variables and sensitive values: keys, addresses and socket paths.
 std::string communication_settings();
 
+/// Removes the environment variables by which oneDNN and PyTorch would change their arithmetic or its speed, also for
+/// child processes. Only SKEWBENCH_MAX_CPU_ISA limits oneDNN's instruction set. Call it first in main().
+void ignore_onednn_variables();
+
+/// Removes the environment variables whose names match a regular expression. Returns whether there were any.
+bool unset_variables(const std::string& pattern);
+
 /// Returns the entries of the `environment` group in schema order, then `host`. Not collective; intended for rank 0.
 /// Values are "unknown" if they cannot be determined and "none" if absent. `argv` is the command line.
 ///

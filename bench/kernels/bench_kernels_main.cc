@@ -15,7 +15,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <optional>
 #include <set>
 
@@ -70,6 +73,18 @@ void require_known_benchmark_option(const CLI::App& app, const std::string& word
           "{} does not apply: only --benchmark_filter, --benchmark_min_time and --benchmark_list_tests do, and --out "
           "writes files",
           name);
+}
+
+/// Google Benchmark takes its flags from the variables BENCHMARK_* before main(), so this starts again without them.
+void ignore_benchmark_variables() {
+  if (!harness::unset_variables("BENCHMARK_.*")) return;
+  std::ifstream command_line("/proc/self/cmdline");  // unlike argv, it includes the bundle's loader
+  std::vector<std::string> words;
+  for (std::string word; std::getline(command_line, word, '\0');) words.push_back(word);
+  std::vector<char*> pointers(words.size() + 1);
+  std::ranges::transform(words, pointers.begin(), [](std::string& word) { return word.data(); });
+  execv(std::filesystem::read_symlink("/proc/self/exe").c_str(), pointers.data());
+  fail("cannot start again without the variables BENCHMARK_*: {}", std::strerror(errno));
 }
 
 void describe(CLI::App& app, CommandLine& line) {
@@ -208,6 +223,7 @@ int run(CommandLine line, const std::string& argv) {
 
 int main(int argc, char** argv) {
   using namespace skewbench;
+  harness::ignore_onednn_variables();
   omp_set_num_threads(1);
   bench_kernels::CommandLine line;
   CLI::App app("Times each kernel on the host and on a CUDA device.", "bench_kernels");
@@ -216,6 +232,7 @@ int main(int argc, char** argv) {
   std::string words;
   for (int i = 0; i < argc; ++i) words += (i ? " " : "") + std::string(argv[i]);
   try {
+    bench_kernels::ignore_benchmark_variables();
     for (int i = 1; i < argc; ++i) bench_kernels::require_known_benchmark_option(app, argv[i]);
     app.parse(argc, argv);
     int none = 1;

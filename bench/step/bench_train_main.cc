@@ -151,6 +151,7 @@ bool measure(CommandLine& line, const exchange::Communicator& communicator) {
 
 int main(int argc, char** argv) {
   using namespace skewbench;
+  harness::ignore_onednn_variables();
   omp_set_num_threads(1);
   train::CommandLine line;
   CLI::App app("Measures the time and memory of training, relative to the measured peak.", "bench_train");

@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <optional>
 
+#include "bench/harness/environment.h"
 #include "bench/train/io/trace.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/command_line.h"
@@ -131,7 +132,8 @@ int run(int argc, char** argv) {
   const exchange::Communicator& communicator = session.world();
   std::unique_ptr<exchange::Communicator> reordered;
   try {
-    line = parse_command_line(words, communicator.size());  // many ranks raise the default number of workers
+    // Many ranks raise the default number of workers.
+    line = agreed([&] { return parse_command_line(words, communicator.size()); });
     Settings settings = agreed([&] { return agree_on_settings(line, communicator); });
     settings.choices.insert(settings.choices.begin(), line.choices.begin(), line.choices.end());
     settings.replica_check = line.replica_check;
@@ -172,6 +174,7 @@ int run(int argc, char** argv) {
 }  // namespace skewbench::train
 
 int main(int argc, char** argv) {
+  skewbench::harness::ignore_onednn_variables();
   H5dont_atexit();  // HDF5's exit handler crashes on a file that a full disk kept open. We close all files ourselves.
   omp_set_num_threads(1);  // --threads sets the thread count, regardless of OMP_NUM_THREADS.
   try {

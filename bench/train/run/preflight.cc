@@ -169,7 +169,7 @@ std::string preflight(const Settings& settings, const partitions::Dataset& datas
   const std::size_t hosts = std::set(communicator.hosts().begin(), communicator.hosts().end()).size();
   require_same_program_and_data(settings, dataset, communicator);
   REQUIRE(platform.warning.empty(),
-          "{}; use hosts of one kind, or give all one instruction set with ONEDNN_MAX_CPU_ISA", platform.warning);
+          "{}; use hosts of one kind, or give all one instruction set with SKEWBENCH_MAX_CPU_ISA", platform.warning);
   const int64_t free = require_space(out, bytes_in_checkpoint(training.state()), communicator);
   // --exchange auto would fall back silently. It may do so for MIG instances, which have their own UUIDs.
   if (exchange::has_nccl() && settings.on_device && settings.options.text("exchange") == "auto") {

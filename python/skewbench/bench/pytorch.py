@@ -12,6 +12,7 @@ import functools
 import importlib.util
 import itertools
 import json
+import os
 import re
 import statistics
 import subprocess
@@ -24,6 +25,8 @@ LAYOUTS = ("channels_last", "contiguous_format")
 MODES = {"host": ("eager",), "cuda": ("eager", "graph")}
 PRECISIONS = {"host": ("fp32",), "cuda": ("fp32", "tf32")}
 SAMPLE_SECONDS = 0.3
+# The other side ignores these too (bench/harness/environment.cc).
+ONEDNN_VARIABLES = "(ONEDNN|DNNL|MKLDNN|TORCH_MKLDNN)_(?!VERBOSE|JIT_PROFIL).*|TORCH_ALLOW_TF32_CUBLAS_OVERRIDE"
 COLUMNS = {
     "host": f"{'here':>9}{'channels last':>15}{'contiguous':>12}{'ratio':>8}{'% of peak':>11}",
     "cuda": f"{'here':>15}{'eager':>13}{'ratio':>7}{'CUDA graph':>13}{'ratio':>7}",
@@ -141,6 +144,10 @@ def main(bench: str, device: str, batch: str, repetitions: str, *models: str) ->
     name = machine(bench, device)
     if not importlib.util.find_spec("torch"):
         sys.exit(f"{sys.executable} has no PyTorch; run `make python`, or set SKEWBENCH_PYTHON")
+    for variable in filter(re.compile(ONEDNN_VARIABLES).fullmatch, list(os.environ)):
+        del os.environ[variable]
+    if "SKEWBENCH_MAX_CPU_ISA" in os.environ:
+        os.environ["DNNL_MAX_CPU_ISA"] = os.environ["SKEWBENCH_MAX_CPU_ISA"]
     import torch
 
     if device == "cuda" and not torch.cuda.is_available():

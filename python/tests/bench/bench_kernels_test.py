@@ -1,8 +1,10 @@
 """Tests the kernel benchmark's command line: selecting rows by name, output files, errors and instruction counts."""
 
 import json
+import os
 import subprocess
 from pathlib import Path
+from unittest import mock
 
 import h5py
 import pytest
@@ -23,6 +25,15 @@ class BenchKernelsTest(FolderTest):
         self.assertEqual(done.stdout, "")
         self.assertEqual(len(done.stderr.splitlines()), 1, done.stderr)
         return done.stderr
+
+    def test_variables_of_google_benchmark_are_ignored(self):
+        foreign = self.folder / "foreign.json"
+        variables = {"FILTER": "BM_other", "LIST_TESTS": "true", "REPETITIONS": "3", "OUT": str(foreign), "FORMAT": "?"}
+        with mock.patch.dict(os.environ, {f"BENCHMARK_{name}": value for name, value in variables.items()}):
+            done = run("bin/bench_kernels", "--only", f"^{ROW}$", "--min-time", "0.001", "--out", self.folder / "rows")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(len((self.folder / "rows.csv").read_text().splitlines()), 2)
+        self.assertFalse(foreign.exists())
 
     def test_a_row_can_be_selected_by_name(self):
         self.assertIn(ROW, run("bin/bench_kernels", "--list").stdout.splitlines())

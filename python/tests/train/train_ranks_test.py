@@ -109,17 +109,25 @@ class Start(RunTest):
         if os.uname().machine != "x86_64":
             self.skipTest("the test knows x86-64 processors only")
         expected_message = r"the ranks differ in instruction_set \(AVX.*: 0 2, SSE4.1: 1\)"
-        code, output, out = self.run_with("ONEDNN_MAX_CPU_ISA=SSE41")
+        code, output, out = self.run_with("SKEWBENCH_MAX_CPU_ISA=SSE41")
         self.assertEqual(code, 0, output)
         self.assertRegex(output, f"WARNING: {expected_message}")
         with h5py.File(out, "r") as file:
             self.assertRegex(read_attributes(file["environment"])["instruction_set"], r"^AVX.*: 0 2, SSE4.1: 1$")
             self.assertRegex(read_attributes(file["environment"])["warning"], expected_message)
 
-        code, output, out = self.run_with("ONEDNN_MAX_CPU_ISA=SSE41", SMALL | {"preflight": ""})
+        code, output, out = self.run_with("SKEWBENCH_MAX_CPU_ISA=SSE41", SMALL | {"preflight": ""})
         self.assertNotEqual(code, 0)
         self.assertRegex(output, f"(?m)^train: {expected_message}")
         self.assertFalse(out.exists())
+
+    def test_variables_of_onednn_only_make_it_print(self):
+        options = SMALL | {"model": "lenet", "dataset": "synthetic:16x16x3,10,64,16", "epochs": "2steps", "batch": "4"}
+        variables = "ONEDNN_MAX_CPU_ISA=SSE41 DNNL_CPU_ISA_HINTS=PREFER_YMM DNNL_DEFAULT_FPMATH_MODE=bf16"
+        code, output, out = self.run_with(f"{variables} ONEDNN_VERBOSE=1", options)
+        self.assertEqual(code, 0, output)
+        self.assertIn("exec,cpu,convolution", output)
+        self.assertNotRegex(output, r"fpmath\S*bf16|the ranks differ|(?i:prefer\S* ymm)")
 
     def test_a_wrong_switch_for_heartbeats_gets_one_line(self):
         code, output, _ = self.run_with("SKEWBENCH_HEARTBEATS=no")

@@ -130,7 +130,7 @@ class Restart(RunTest):
     def test_another_instruction_set_gets_a_warning(self):
         if os.uname().machine != "x86_64":
             self.skipTest("the test knows x86-64 processors only")
-        self.stop(train=("env", "ONEDNN_MAX_CPU_ISA=SSE41", str(TRAIN)))
+        self.stop(train=("env", "SKEWBENCH_MAX_CPU_ISA=SSE41", str(TRAIN)))
         self.assertIn("another instruction set", self.run_train(ON_REQUEST, 1, self.out))
         self.assertIn("another instruction set", read_run(self.out).environment["warning"])
 
