@@ -85,6 +85,32 @@ void avoid_tcp_handshakes() {
   for (const char* name : kLimits) setenv(name, std::to_string(kDefaultChunkBytes + kHeaderBytes).c_str(), 0);
 }
 
+/// Returns the number of ranks if the launcher tells, before MPI_Init, that all are on this host. Otherwise 0.
+int ranks_if_on_one_host() {
+  const auto is_set = [](const char* name) { return std::getenv(name) != nullptr; };
+  const auto number = [&](const char* name) { return is_set(name) ? std::atoi(std::getenv(name)) : 0; };
+  if (const int local = number("OMPI_COMM_WORLD_LOCAL_SIZE"))
+    return local == number("OMPI_COMM_WORLD_SIZE") ? local : 0;
+  if (const int local = number("MPI_LOCALNRANKS")) return local == number("PMI_SIZE") ? local : 0;
+  // Slurm comes later, because the ranks of mpirun inherit the values of its daemon.
+  if (is_set("SLURM_STEP_ID") && !is_set("SLURM_HET_SIZE"))
+    return number("SLURM_STEP_NUM_NODES") == 1 ? number("SLURM_STEP_NUM_TASKS") : 0;
+  constexpr const char* kOtherLaunchers[] = {"PMI_RANK", "PMI_ID", "PMIX_RANK", "PALS_RANKID", "ALPS_APP_PE"};
+  return std::ranges::any_of(kOtherLaunchers, is_set) || is_set("SLURM_STEP_ID") ? 0 : 1;
+}
+
+/// Shared memory suffices on one host, but each library would still listen on all interfaces. The user's choices stay.
+void avoid_network_transports([[maybe_unused]] int ranks) {
+  setenv("OMPI_MCA_btl", "^tcp,ofi,openib,uct", /*overwrite=*/0);  // probing the last three takes a second
+  setenv("UCX_TLS", "^tcp", /*overwrite=*/0);
+  setenv("NCCL_SOCKET_IFNAME", "lo", /*overwrite=*/0);  // NCCL cannot start without TCP
+#if defined(MPICH) && !defined(I_MPI_VERSION)
+  // MPICH needs a provider of libfabric, even if it sends nothing through it. With "shm", several ranks of 4.1 hang.
+  if (ranks == 1) setenv("FI_PROVIDER", "^tcp,sockets,udp,net", /*overwrite=*/0);
+  for (const char* name : {"FI_TCP_IFACE", "FI_SOCKETS_IFACE"}) setenv(name, "lo", /*overwrite=*/0);
+#endif
+}
+
 /// Selects a GPU by the host-local rank that the launcher states, because asking MPI for it would be a collective.
 /// Programs select their GPU again later. That covers other launchers, and reports errors on all ranks together.
 void select_gpu_by_launcher() {
@@ -113,9 +139,10 @@ void check_mpi(int code, const char* call, const char* file, int line) {
 
 MpiSession::MpiSession(int* argc, char*** argv, double timeout, bool uses_gpu) : watchdog_(timeout) {
 #if defined(OPEN_MPI) && OMPI_MAJOR_VERSION < 5
-  // A process without a launcher would insist on ssh, and never use it.
-  setenv("OMPI_MCA_plm_rsh_agent", "/bin/sh", /*overwrite=*/0);
+  // A process without a launcher would start a daemon, which listens on all interfaces.
+  setenv("OMPI_MCA_ess_singleton_isolated", "1", /*overwrite=*/0);
 #endif
+  if (const int ranks = ranks_if_on_one_host()) avoid_network_transports(ranks);
   avoid_tcp_handshakes();
   // Nothing uses shared file pointers. Open MPI's default makes a semaphore for them, which a killed rank can leave
   // locked. Without any component, MPI_File_open fails.

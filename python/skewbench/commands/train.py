@@ -138,7 +138,9 @@ class Training:
             self._print_cause()
         if code >= 0:
             return code
-        print(f"train: the launcher was killed by {signal.Signals(-code).name}", file=sys.stderr)
+        who = "the driver" if Path(planned.command[0]).name == "train" else "the launcher"
+        hint = ", possibly for lack of memory" if -code == signal.SIGKILL else ""
+        print(f"train: {who} was killed by {signal.Signals(-code).name}{hint}", file=sys.stderr)
         return 128 - code
 
     def _stop(self, is_ctrl_c: bool) -> None:

@@ -45,12 +45,14 @@ PLACES = (
     "PRTE_MCA_prte_tmpdir_base",
     "OMPI_MCA_btl_sm_backing_directory",
 )
+# In a task of srun, such as the shell of `srun -n 4 --pty`, a single rank would try to join the other tasks by these.
+_OUTER_RANK = re.compile(
+    r"SLURM_(STEP_NUM_TASKS|STEP_ID|PROCID|LOCALID)|PMI_(FD|PORT|ID|JOBID|RANK|SIZE)|PMIX_(ID|NAMESPACE|RANK|SERVER_.*)"
+)
 
 
 def _one_host_settings(on_device: bool) -> dict[str, str]:
     settings = {
-        # Shared memory suffices. Probing networks takes a second, and Open MPI 5 warns.
-        "OMPI_MCA_btl": "^tcp,ofi,openib,uct",
         # Many containers forbid single copies, which causes a warning per message.
         "OMPI_MCA_btl_vader_single_copy_mechanism": "none",
     }
@@ -79,11 +81,7 @@ def environment(on_device: bool = False) -> dict[str, str]:
         values.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
     token, _ = guard()
     values.update(os.environ, SKEWBENCH_OWNER=token)
-    # In the shell of `srun -n 4 --pty`, a single rank would mistake itself for one of four.
-    # Without a launcher, Open MPI 4 would also try to join that job step, and abort.
-    values.pop("SLURM_STEP_NUM_TASKS", None)
-    values.pop("SLURM_STEP_ID", None)
-    return values
+    return {name: value for name, value in values.items() if not _OUTER_RANK.fullmatch(name)}
 
 
 def _daemon_settings(launcher: str) -> dict[str, str]:
@@ -102,7 +100,7 @@ def _daemon_settings(launcher: str) -> dict[str, str]:
 
 
 def start_training(command: Sequence[str], env: dict[str, str], **options: Any) -> subprocess.Popen:
-    """Starts the driver's launcher in a new session, with SIGTERM and SIGINT blocked. `options` are those of Popen.
+    """Starts the driver or its launcher in a new session, with SIGTERM and SIGINT blocked. `options` are for Popen.
 
     Slurm and systemd may signal all processes of a job, and the launcher would then kill the ranks before they have
     saved a checkpoint. exec_launcher() of slurm_job.sh does the same.

@@ -1,4 +1,4 @@
-"""Finds the launcher that matches a program's MPI library, and chooses its binding options."""
+"""Finds the launcher that matches a program's MPI library, and chooses its options, for local runs and job scripts."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ _LAUNCHERS = {
     MPICH: ("mpirun.mpich", "mpiexec.hydra", "mpirun", "mpiexec"),
     None: ("mpirun", "mpiexec"),
 }
+_SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
 
 
 def _kind(patterns: dict[str, str], text: str) -> str | None:
@@ -55,14 +56,39 @@ class Launcher:
 
     command: list[str]
     kind: str | None
+    is_optional: bool = False  # nobody has asked for it, and it would start a single rank on this host
 
     def start(self, program: Sequence, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
         """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
 
         bind=False leaves the ranks to the scheduler: two concurrent launchers would both bind to the first cores.
         """
+        if self.is_skipped(ranks):
+            return list(map(str, program))
         count = "--ntasks" if self.kind == SRUN else "-np"
         return [*self.command, count, str(ranks), *self.options(ranks, bind, threads), *map(str, program)]
+
+    def is_skipped(self, ranks: int) -> bool:
+        """Checks whether the program starts by itself. A launcher would only listen on a port."""
+        return ranks == 1 and self.is_optional
+
+    def job_prefix(self, ranks: int, binding: str, threads: int, shares_job: bool) -> list[str]:
+        """Returns the words before a program in a job script. In a shared job, slurm_job.sh binds the ranks instead."""
+        if self.is_skipped(ranks):
+            return []
+        if shares_job:
+            binding, threads = "none", 1
+        if self.kind == SRUN:
+            options = [f"--ntasks={ranks}"]
+            if shares_job:  # without --overlap, the first step would hold all the job's memory and GPUs
+                options += [f"--ntasks-per-node={ranks}", "--overlap"]
+            options += self._binding_options(binding, threads)
+            if threads > 1:
+                options.append(f"--cpus-per-task={threads}")
+        else:  # allow more ranks than cores; the result records it
+            options = ["-np", str(ranks), *self._binding_options(binding, threads, overload=True)]
+            options += self._oversubscribe()
+        return [*self.command, *options]
 
     def options(self, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
         """Returns the options for placing the ranks, except those that the user has chosen."""
@@ -72,23 +98,36 @@ class Launcher:
             return []
         stated = " ".join([*self.command[1:], *(name for name in os.environ if "_MCA_" in name)]).lower()
         fits = ranks * threads <= cores()
-        options = self.oversubscribe()
-        if not re.search(r"-bind-to|-map-by|-cpu-(set|list)|-rankfile|binding_policy", stated):
-            binds = bind and fits and owns_cpuset()
-            if binds and threads > 1:
-                options += ["--map-by", f"slot:PE={threads}"]
-            options += ["--bind-to", "core" if binds else "none"]
+        options = self._oversubscribe()
+        if "binding_policy" not in stated:
+            options += self._binding_options("core" if bind and fits and owns_cpuset() else "none", threads)
         if not fits and is_one_host() and "yield_when_idle" not in stated:
             options += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and spins
         return options
 
-    def oversubscribe(self) -> list[str]:
+    def _binding_options(self, binding: str, threads: int, overload: bool = False) -> list[str]:
+        """Returns this launcher's way to bind a rank to `threads` cores, a socket or none, unless the user has one."""
+        stated = " ".join(self.command[1:]).lower()
+        if re.search(r"-bind-to|-map-by|-cpu-(set|list|bind)|-rankfile", stated):
+            return []
+        if self.kind == SRUN:
+            return [f"--cpu-bind={_SRUN_BINDINGS.get(binding, binding)}"]
+        spans_cores = binding == "core" and threads > 1
+        if self.kind == OPENMPI:
+            mapping = ["--map-by", f"slot:PE={threads}"] if spans_cores else []
+            return [*mapping, "--bind-to", f"{binding}:overload-allowed" if overload and binding != "none" else binding]
+        if spans_cores:  # no form suits every launcher, and all threads on one core would be worse than no binding
+            binding = f"core:{threads}" if self.kind == MPICH else "none"
+        return ["--bind-to", binding]
+
+    def _oversubscribe(self) -> list[str]:
         """Returns the option with which Open MPI ignores slots, where a Slurm task with many cores counts as one.
 
         It is left out if the user or the site has decided.
         """
-        is_stated = "oversubscribe" in " ".join(self.command[1:]).lower()
-        return [] if is_stated or _site_forbids_oversubscription(self.command[0]) else ["--oversubscribe"]
+        if self.kind != OPENMPI or "oversubscribe" in " ".join(self.command[1:]).lower():
+            return []
+        return [] if _site_forbids_oversubscription(self.command[0]) else ["--oversubscribe"]
 
     def _srun_options(self, bind: bool, threads: int) -> list[str]:
         stated = " ".join(self.command)
@@ -97,8 +136,8 @@ class Launcher:
             options.append("--overlap")
         if not re.search(r" (-c|--cpus-per-task)", stated):  # else each rank may inherit the job's value
             options.append(f"--cpus-per-task={threads}")
-        if not bind and "--cpu-bind" not in stated:
-            options.append("--cpu-bind=none")
+        if not bind:
+            options += self._binding_options("none", threads)
         return options
 
 
@@ -136,7 +175,9 @@ def find_launcher(program: str | Path, starts_now: bool = True) -> Launcher:
             raise Error("this MPI has no mpirun: run inside salloc, or set MPIRUN=srun")
         kind = _kind(_BANNERS, cached_output(command[0], "--version"))
         if not library or not kind or kind == library:
-            return Launcher(command, kind or library)
+            # The shell of salloc may be on a login node. SLURMD_NODENAME is set on the job's own nodes.
+            runs_here = is_one_host() or "SLURMD_NODENAME" in os.environ
+            return Launcher(command, kind or library, is_optional=runs_here and not wanted)
         if wanted:
             raise Error(f"MPIRUN={wanted} belongs to {kind}, but {program} is linked with {library}")
     if wanted:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import os
 import re
 import shlex
 import sys
@@ -23,7 +24,8 @@ TYPE_NAMES = {str: "a string", int: "a non-negative integer", list: "a list of s
 # Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
 FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
 MAX_WARNING_SECONDS = 65535  # the limit of sbatch's --signal
-SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
+# Slurm may send the warning 60 s early, and a run must start up. A job that is warned before that is requeued forever.
+MIN_SECONDS_BEFORE_WARNING = 120
 OVERSUBSCRIPTION = """\
 # mpirun's --oversubscribe and overload-allowed let Open MPI start even if it
 # counts fewer slots or cores than ranks. Unlike sbatch's --oversubscribe,
@@ -136,30 +138,14 @@ class Cluster:
         words = self._auto_launcher(program) if self.launcher == "auto" else _words(self.launcher, "'launcher'")
         if not words:
             raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
-        return launch.Launcher(words, launch.SRUN if Path(words[0]).name == "srun" else launch.mpi_library(program))
+        if Path(words[0]).name == launch.SRUN:
+            return launch.Launcher(words, launch.SRUN)
+        is_chosen = self.launcher != "auto" or bool(os.environ.get("MPIRUN"))
+        return launch.Launcher(words, launch.mpi_library(program), is_optional=not is_chosen)
 
     def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
-        """Returns the launcher with its options. In a shared job, slurm_job.sh binds the ranks instead."""
-        launcher = self.find_launcher(program)
-        words, threads = launcher.command, self.threads_per_rank
-        if launcher.kind == launch.SRUN:
-            words.append(f"--ntasks={ranks}")
-            if shares_job:  # without --overlap, the first step would hold all the job's memory and GPUs
-                return [*words, f"--ntasks-per-node={ranks}", "--overlap", "--cpu-bind=none"]
-            words.append(f"--cpu-bind={SRUN_BINDINGS.get(self.binding, self.binding)}")
-            if threads > 1:
-                words.append(f"--cpus-per-task={threads}")
-            return words
-
-        binding = "none" if shares_job else self.binding
-        options = ["-np", str(ranks), "--bind-to", binding]
-        if launcher.kind == launch.OPENMPI:  # allow more ranks than cores; the result records it
-            if binding != "none":
-                options[-1] += ":overload-allowed"
-            options += launcher.oversubscribe()
-        if threads > 1 and binding == "core":
-            options += ["--map-by", f"slot:PE={threads}"]
-        return words + options
+        """Returns the launcher with its options, or nothing for a single rank that needs none."""
+        return self.find_launcher(program).job_prefix(ranks, self.binding, self.threads_per_rank, shares_job)
 
     def _auto_launcher(self, program: Path) -> list[str]:
         """Returns the mpirun of the program's MPI library, or srun if it has none."""
@@ -232,9 +218,16 @@ def check_warning(cluster: Cluster, path: str | Path) -> None:
     warning = cluster.warning_seconds
     if not 1 <= warning <= MAX_WARNING_SECONDS:
         raise Error(f"{path}: 'warning-seconds' must be from 1 to {MAX_WARNING_SECONDS}, not {warning}")
-    limit = _limit_seconds(cluster.time)
-    if limit and warning >= limit:
-        raise Error(f"{path}: 'warning-seconds' ({warning}) must be less than 'time' ({cluster.time}, or {limit} s)")
+    times = {"'time'": cluster.time}
+    for option, time in re.findall(r"(?<!\S)(--time-min|--time|-t)[= ]*[\"']?(\d[\d:-]*)", " ".join(cluster.sbatch)):
+        times[option if option == "--time-min" else "'time'"] = time  # the `sbatch` list comes last, and overrides
+    for name, time in times.items():
+        limit = _limit_seconds(time)
+        if limit and warning + MIN_SECONDS_BEFORE_WARNING > limit:
+            raise Error(
+                f"{path}: 'warning-seconds' ({warning}) must be at least {MIN_SECONDS_BEFORE_WARNING} s less than "
+                f"{name} ({time}, or {limit} s), because Slurm may warn 60 s early, and a run needs time to start"
+            )
 
 
 def _limit_seconds(time: str) -> int:

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from skewbench import Error
+from skewbench import Error, atomic_file
 from skewbench.launch.progress import WIDTH, note, say
 from skewbench.paths import BUILD, relative
 from skewbench.results import liveness
@@ -168,13 +168,13 @@ def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
 def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], shares_job: bool, dry_run: bool) -> str:
     if case.launcher:
         cluster = dataclasses.replace(cluster, launcher=case.launcher)
-    launcher = shlex.join(cluster.launch_prefix(case.train_for_launcher(dry_run), ranks, shares_job))
+    prefix = list(map(shlex.quote, cluster.launch_prefix(case.train_for_launcher(dry_run), ranks, shares_job)))
     if shares_job:
-        launcher += " $confine"
+        prefix.append("$confine")
     *program, out, result = command  # slurm_job.sh expects the result file last
     if cluster.threads_per_rank > 1 and not case.on_device and "threads" not in case.options:
         program += ["--threads", str(cluster.threads_per_rank)]
-    return f"{launcher} {shlex.join([*program, '--preflight', out, result])}"
+    return " ".join([*prefix, shlex.join([*program, "--preflight", out, result])])
 
 
 def _job_arrays(
@@ -323,8 +323,8 @@ def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], snapshot
 
 def _submit_array(name: str, cluster: Cluster, array: JobArray, script: Path, after: Sequence[str]) -> str:
     cases = script.with_suffix(".txt")
-    cases.write_text("".join(f"{line}\n" for line in array.lines))
-    script.write_text(array.script(name, cluster, script))
+    atomic_file.write_text(cases, "".join(f"{line}\n" for line in array.lines), overwrite=True)
+    atomic_file.write_text(script, array.script(name, cluster, script), overwrite=False)
     try:
         job = sbatch(script, after)
     except TooManyJobs:  # after other errors, such as a timeout, the job may exist and need its files

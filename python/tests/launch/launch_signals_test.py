@@ -14,6 +14,7 @@ import pytest
 from skewbench.launch import launch
 from tests.fixture import wait_for, write_file
 from tests.train.helpers import ENDLESS, SECONDS, words
+from tests.train.helpers import TRAIN as DRIVER
 
 SKEWBENCH = (sys.executable, "-m", "skewbench")
 TRAIN = (*SKEWBENCH, "train", "--ranks", "2", *words(ENDLESS), "--out", "x.h5")
@@ -60,10 +61,10 @@ class Commands:
         text = f'name = "{name}"\nreason = "A test."\n[defaults]\n{DEFAULTS}[[grid]]\nseed = {list(seeds)}\n'
         return write_file(self.folder / f"{name}.toml", text)
 
-    def job_script(self, sweep, launcher="auto"):
+    def job_script(self, sweep, launcher="auto", ranks=3):
         """Submits a sweep to an sbatch that does nothing, and returns the job script."""
         write_file(self.folder / "sbatch", "#!/bin/sh\n", executable=True)
-        write_file(self.folder / "cluster.toml", f'time = "10:00"\nranks-per-node = 3\nlauncher = "{launcher}"\n')
+        write_file(self.folder / "cluster.toml", f'time = "10:00"\nranks-per-node = {ranks}\nlauncher = "{launcher}"\n')
         submit = [*SKEWBENCH, "sweep", "submit", sweep, "--cluster", "cluster.toml"]
         environment = self.environment | {"PATH": f"{self.folder}:{os.environ['PATH']}"}
         subprocess.check_output(submit, cwd=self.folder, env=environment)
@@ -96,6 +97,59 @@ def test_sigusr1_saves_a_checkpoint_and_nohup_ignores_sighup(commands):
 def test_sigusr1_waits_for_ranks_that_have_not_started(commands):
     process = commands.start(*TRAIN, until=lambda: len(commands.states()) > 1)
     commands.assert_ends(process, signal.SIGUSR1, 42)
+
+
+def listening_addresses(pids):
+    """Returns the local addresses of these processes' TCP listeners and UDP sockets, as /proc writes them."""
+    own = set()
+    for descriptor in (path for pid in pids for path in Path(f"/proc/{pid}/fd").iterdir()):
+        with contextlib.suppress(OSError):
+            own.add(os.readlink(descriptor))
+    found = []
+    for table in Path("/proc/net").glob("[tu][cd]p*"):
+        for fields in map(str.split, table.read_text().splitlines()[1:]):
+            if f"socket:[{fields[9]}]" in own and (table.name.startswith("udp") or fields[3] == "0A"):
+                found.append(f"{table.name} {fields[1]}")
+    return found
+
+
+@pytest.mark.parametrize(
+    "way, number, code",
+    [
+        ("train", signal.SIGUSR1, 42),
+        ("train", signal.SIGINT, 128 + signal.SIGINT),
+        ("sweep", signal.SIGKILL, None),
+        ("driver", signal.SIGTERM, 42),
+        ("job", signal.SIGTERM, 42),
+    ],
+)
+def test_one_rank_listens_on_nothing_and_obeys_signals(commands, way, number, code):
+    if way == "job":
+        line = ["bash", commands.job_script(commands.sweep(seeds=[1]), ranks=1)]
+    else:
+        line = {
+            "train": [*SKEWBENCH, "train", "--ranks", "1", *words(ENDLESS)],
+            "sweep": [*SKEWBENCH, "sweep", "run", commands.sweep(seeds=[1]), "--ranks", "1"],
+            "driver": [DRIVER, *words(ENDLESS), "--out", "x.h5"],
+        }[way]
+    process = commands.start(*line)
+    processes = launch.processes()
+    names = {processes[pid].name for pid in commands.states() if pid in processes}
+    assert "train" in names and not any(name.startswith(("mpi", "orte", "prte", "hydra")) for name in names)
+    assert listening_addresses(commands.states()) == []
+    commands.assert_ends(process, number, code)
+
+
+def test_ranks_on_one_host_use_tcp_only_on_request(commands):
+    if launch.mpi_library(DRIVER) != launch.OPENMPI:
+        pytest.skip("the ranks of MPICH inherit the launcher's socket")
+    for name, choice in (("default", []), ("tcp", ["OMPI_MCA_btl=self,tcp", "OMPI_MCA_btl_tcp_if_include=lo"])):
+        line = launch.find_launcher(DRIVER).start([DRIVER, *words(ENDLESS), "--out", f"{name}.h5"], 2, bind=False)
+        running = commands.folder / f"{name}.running.txt"
+        process = commands.start("setsid", "env", *choice, *line, until=running.exists)
+        addresses = listening_addresses(launch.local_ranks(process.pid))
+        launch.end(process)
+        assert any(address.startswith("tcp") for address in addresses) == bool(choice), addresses
 
 
 def test_sigterm_saves_a_checkpoint(commands):

@@ -87,6 +87,8 @@ class Machines(FolderTest):
         if launch.mpi_library(TRAIN) != launch.OPENMPI:
             self.skipTest("only Open MPI is kept from starting a job step")
         step = {"SLURM_NODELIST": "alias", "SLURMD_NODENAME": "alias", "SLURM_STEP_NUM_TASKS": "4", "SLURM_PROCID": "0"}
+        self.train("--ranks", "2", **ONE_TASK | step)
+        step |= {"SLURM_STEP_ID": "0", "PMIX_RANK": "0", "PMIX_NAMESPACE": "slurm.pmix.1.0", "PMI_SIZE": "4"}
         self.train("--ranks", "1", **ONE_TASK | step)
 
     def test_a_site_that_forbids_oversubscription(self):
@@ -224,6 +226,30 @@ class Choices(unittest.TestCase):
             self.assertIn("--oversubscribe", cluster.launch_prefix(TRAIN, 2))
             write_file(Path(prefix, "etc/openmpi-mca-params.conf"), "rmaps_base_no_oversubscribe = 1\n")
             self.assertNotIn("--oversubscribe", cluster.launch_prefix(TRAIN, 2))
+
+    def test_each_launcher_binds_threads_in_its_own_words(self):
+        def options(kind, *own):
+            return " ".join(launch.Launcher(["mpiexec", *own], kind).job_prefix(2, "core", 4, False)[1 + len(own) :])
+
+        self.assertEqual(options(launch.MPICH), "-np 2 --bind-to core:4")
+        self.assertEqual(options(launch.MPICH, "-bind-to", "numa"), "-np 2")
+        self.assertEqual(options(None), "-np 2 --bind-to none")
+        self.assertEqual(options(launch.SRUN), "--ntasks=2 --cpu-bind=cores --cpus-per-task=4")
+        self.assertEqual(
+            options(launch.OPENMPI, "--oversubscribe"), "-np 2 --map-by slot:PE=4 --bind-to core:overload-allowed"
+        )
+
+    def test_one_rank_needs_a_launcher_only_on_request_or_to_reach_its_node(self):
+        def is_direct(**variables):
+            with mock.patch.dict(os.environ, {"PATH": os.environ["PATH"], **variables}, clear=True):
+                return launch.find_launcher(TRAIN).start([TRAIN], 1) == [str(TRAIN)]
+
+        elsewhere = ONE_TASK | {"SLURM_NODELIST": "n[1-2]"}
+        self.assertTrue(is_direct())
+        self.assertTrue(is_direct(**ONE_TASK))
+        self.assertTrue(is_direct(**elsewhere, SLURMD_NODENAME="n1"))
+        self.assertFalse(is_direct(**elsewhere))
+        self.assertFalse(is_direct(MPIRUN=shlex.join(launch.find_launcher(TRAIN).command)))
 
     def test_srun_is_chosen_in_jobs_if_the_library_has_no_mpirun(self):
         def chosen(library, banner, **variables):

@@ -36,13 +36,13 @@ epochs = 400
 [[grid]]
 seed = [1, 2, 3, 4, 5]
 """
-# Slurm checks time limits every 30 s. With 10 s of warning instead of 120, the signal comes after 20 to 50 s.
+# Slurm checks time limits every 30 s. The test lowers this one to a minute, so the signal comes after 20 to 50 s.
 TWO_NODES = """\
 nodes = 2
 ranks-per-node = 1
 threads-per-rank = 2
 binding = "none"
-time = "00:01:00"
+time = "00:03:00"
 warning-seconds = 10
 """
 
@@ -105,6 +105,7 @@ def test_every_case_ends_once_with_the_bits_of_a_local_run(folder):
     submit = ("sweep", "submit", "sweep.toml", "--cluster", "cluster.toml")
     with LocalSlurm(folder) as cluster:
         skewbench(cluster, *submit)
+        cluster.ask("scontrol", "update", "jobid=1", "timelimit=1")
         cluster.wait("cases 1 and 2 under way", lambda: all([first.hold(), second.hold()]))
         drained = first.starts()[0]
         cluster.ask("scontrol", "update", f"nodename={drained}", "state=drain", "reason=test")

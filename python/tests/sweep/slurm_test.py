@@ -93,7 +93,7 @@ def test_a_script_works_by_hand_and_leaves_out_what_is_done(work):
     submit(work, cluster)
     assert "--array=1-1%8" in (work.results / "slurm/2.sh").read_text()
     line = (work.results / "slurm/2.txt").read_text()
-    assert re.fullmatch(r"mpirun -np 16 --bind-to core --map-by slot:PE=2 .* --threads 2 .*\n", line)
+    assert re.fullmatch(r"mpirun -np 16 --bind-to none .* --threads 2 .*\n", line)
 
 
 def test_status_run_and_submit_agree_on_damaged_diverged_and_outdated_results(work):
@@ -206,7 +206,7 @@ def test_concurrent_submissions_queue_each_case_once(site):
 def test_the_cluster_file_sets_the_warning(work):
     work.write('[[grid]]\nskew = ["iid"]\n')
     assert " --signal=B:USR1@900\n" in submit(work, "warning-seconds = 900", "--dry-run")
-    assert "must be less than 'time'" in submit(work, "warning-seconds = 14400", code=1)
+    assert "120 s less than 'time'" in submit(work, "warning-seconds = 14281", code=1)
 
 
 def test_a_dry_run_writes_nothing_and_prints_what_is_submitted(work):
@@ -455,7 +455,10 @@ def test_a_bad_cluster_file_is_refused_by_name(tmp_path, text, message):
     [
         ('time = "9:00"\nwarning-seconds = 0', "'warning-seconds' must be from 1 to 65535, not 0"),
         ('time = "2-0"\nwarning-seconds = 65536', "'warning-seconds' must be from 1 to 65535, not 65536"),
-        ('time = "2"', r"'warning-seconds' \(120\) must be less than 'time' \(2, or 120 s\)"),
+        ('time = "2"', r"'warning-seconds' \(120\) must be at least 120 s less than 'time' \(2, or 120 s\)"),
+        ('time = "10:00"\nwarning-seconds = 481', "or 600 s"),
+        ('time = "10:00"\nsbatch = ["--time=3"]', "or 180 s"),
+        ('time = "10:00"\nsbatch = ["--time-min 3:30"]', r"--time-min \(3:30, or 210 s"),
         ('time = "9:30"\nwarning-seconds = 600', "or 570 s"),
         ('time = "1:02:03"\nwarning-seconds = 9000', "or 3723 s"),
         ('time = "0-1:02"\nwarning-seconds = 9000', "or 3720 s"),

@@ -273,7 +273,7 @@ class Launches(TrainTest):
                     if "_MCA_" in name and name not in (*variables, *launch.PLACES)
                 }
 
-        self.assertIn("OMPI_MCA_btl", chosen())
+        self.assertIn("OMPI_MCA_btl_vader_single_copy_mechanism", chosen())
         for name, value in {
             "SLURM_JOB_ID": "7",
             "PBS_NODEFILE": "nodes",
