@@ -108,15 +108,16 @@ def _rows_table(rows: list[dict]) -> Block:
 def write(result: CommResult, folder: Path, formats: Sequence[str] = ()) -> None:
     """Writes figures/ and report.html into `folder`. Figures are written as SVG, and in the other `formats`."""
     from skewbench.bench import comm_figure  # Matplotlib is slow to load, and tables do not need it
-    from skewbench.report import figures, report
+    from skewbench.report import figures, report, report_folder
 
-    drawings = figures.save_drawings(comm_figure.drawings(result), folder / "figures", formats)
-    report.write_page(
-        "bench/templates/comm.html",
-        folder,
-        drawings,
-        title=result.path.stem,
-        findings=findings(result),
-        blocks=tables(result),
-        facts=result.facts,
-    )
+    with report_folder.replacing(folder) as draft:
+        drawings = figures.save_drawings(comm_figure.drawings(result), draft / "figures", formats)
+        report.write_page(
+            "bench/templates/comm.html",
+            draft,
+            drawings,
+            title=result.path.stem,
+            findings=findings(result),
+            blocks=tables(result),
+            facts=result.facts,
+        )
