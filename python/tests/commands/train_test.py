@@ -62,7 +62,7 @@ def test_a_dry_run_prints_the_launch_line_and_writes_nothing(tmp_path, monkeypat
     options = small(workers="1", pixels="-1..1")
     result = CliRunner().invoke(train_command.command, ["--dry-run", *options], catch_exceptions=False)
     line = shlex.split(result.output)
-    assert line[line.index("-np") + 1] == "1", "at most one rank per worker"
+    assert line[0].endswith("bin/train"), "at most one rank per worker, and so no launcher"
     assert line[line.index(str(TRAIN)) + 1 :] == ["--out", "runs/", *options]
     assert list(tmp_path.iterdir()) == []
 
