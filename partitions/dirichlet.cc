@@ -125,9 +125,7 @@ Partition assign_samples(Table<int64_t>& counts, const std::vector<std::vector<i
 // the class sizes and equal shard sizes.
 struct ClassBuckets {
   ClassBuckets(std::span<const int32_t> labels, int classes, int workers, uint64_t seed)
-      : buckets(
-            bucket_by_class(permutation(std::ssize(labels), partition_random(seed, 0, Draw::order)), labels, classes)) {
-    std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });  // an empty column cannot be scaled
+      : buckets(shuffled_class_buckets(labels, classes, seed)) {
     for (const auto& bucket : buckets) class_sizes.push_back(std::ssize(bucket));
     for (int w = 0; w < workers; ++w) shards.push_back(equal_shard_size(std::ssize(labels), workers, w));
   }
@@ -153,9 +151,7 @@ Partition dirichlet_partition(double alpha, std::span<const int32_t> labels, int
 Partition classes_partition(int64_t each, std::span<const int32_t> labels, int classes, int workers, uint64_t seed) {
   const ClassBuckets input(labels, classes, workers, seed);
   const int64_t present = std::ssize(input.buckets);
-  REQUIRE(each <= present, "cannot give each worker {} classes: only {} have samples", each, present);
-  REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes; raise --workers",
-          workers, each, present);
+  require_coverable_classes(each, present, workers);
   Table<double> log_counts{workers, present};
   std::ranges::fill(log_counts.values, -std::numeric_limits<double>::infinity());
   std::vector<int64_t> holders(input.buckets.size());

@@ -45,9 +45,10 @@ Partition dirichlet_partition(double alpha, std::span<const int32_t> labels, int
 Partition dirichlet_published_partition(double alpha, std::span<const int32_t> labels, int classes, int workers,
                                         uint64_t seed);
 
-/// Gives every worker `each` classes. Workers in turn pick the classes with the fewest holders,
+/// The skew classes:K with --class-split fitted. Workers in turn pick the `each` classes with the fewest holders,
 /// breaking ties at random, so every class has a holder and holder counts differ by at most one.
-/// Sample counts are fitted as in dirichlet_partition(), to shards as equal as the classes allow.
+/// Sample counts are fitted as in dirichlet_partition(), to shards as equal as that choice allows.
+/// The fit may leave a worker no sample of one of its classes.
 /// Throws if `each` exceeds the number of non-empty classes or is too small to cover them all.
 Partition classes_partition(int64_t each, std::span<const int32_t> labels, int classes, int workers, uint64_t seed);
 

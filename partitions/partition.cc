@@ -10,6 +10,7 @@
 #include "kernels/base/error.h"
 #include "kernels/base/random.h"
 #include "partitions/dirichlet.h"
+#include "partitions/exact_classes.h"
 #include "partitions/label_skew.h"
 #include "partitions/partition_file.h"
 #include "partitions/shards.h"
@@ -26,6 +27,7 @@ struct Request {
   uint64_t seed = 0;
   std::string dataset;
   const Dataset* samples = nullptr;
+  std::string class_split;
 };
 
 Partition iid_partition(const Request& r) {
@@ -141,7 +143,8 @@ const std::vector<Partitioner>& partitioners() {
       {"classes", "K", 1, 65536, "K classes per worker, covering all classes, with shards as equal as possible",
        [](const Request& r) {
          REQUIRE(r.argument == std::floor(r.argument), "K of skew 'classes' must be a whole number, not {}", r.text);
-         return classes_partition(static_cast<int64_t>(r.argument), r.labels, r.classes, r.workers, r.seed);
+         const auto make = r.class_split == "exact" ? exact_classes_partition : classes_partition;
+         return make(static_cast<int64_t>(r.argument), r.labels, r.classes, r.workers, r.seed);
        }},
       {"quantity", "ALPHA", kMinAlpha, kMaxAlpha, "random samples, with shard sizes ~ Dir(ALPHA)", quantity_partition},
       {"groups", "", 0, 0,
@@ -201,7 +204,9 @@ void check_labels(std::span<const int32_t> labels, int classes) {
 }  // namespace
 
 Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers,
-                         uint64_t seed, const std::string& dataset, const Dataset* samples) {
+                         uint64_t seed, const std::string& dataset, const Dataset* samples,
+                         const std::string& class_split) {
+  if (class_split != "exact" && class_split != "fitted") fail_unknown("class split", class_split, {"exact", "fitted"});
   const NameWithArgument parts = split_argument(spec);
   const Partitioner& partitioner = find_partitioner(parts.name);
   const double argument = parse_argument(partitioner, parts);
@@ -209,7 +214,8 @@ Partition make_partition(const std::string& spec, std::span<const int32_t> label
   REQUIRE(workers <= std::ssize(labels), "{} samples are too few for {} workers; lower --workers", labels.size(),
           workers);
   check_labels(labels, classes);
-  Partition partition = partitioner.make({parts.argument, argument, labels, classes, workers, seed, dataset, samples});
+  Partition partition =
+      partitioner.make({parts.argument, argument, labels, classes, workers, seed, dataset, samples, class_split});
   for (std::size_t w = 0; w < partition.size(); ++w) {
     REQUIRE(!partition[w].empty(), "skew '{}' leaves worker {} of {} without a sample", spec, w, workers);
   }

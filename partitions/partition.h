@@ -23,11 +23,13 @@ struct Dataset;
 ///
 /// A partition file must match the name `dataset` and `workers`, but may omit or repeat samples. If `samples` went
 /// through hold_out(), the file describes the whole training set, and its shards lose the held-out samples.
-/// `samples` is for partitioners that need more than labels. "Equal" shards differ in size by at most one, with the
+/// `samples` is for partitioners that need more than labels, and `class_split` is --class-split.
+/// "Equal" shards differ in size by at most one, with the
 /// larger ones first. The same arguments give the same partition everywhere. Throws for an unknown or malformed spec,
 /// a label outside [0, classes), workers < 1, more workers than samples, or an empty shard.
 Partition make_partition(const std::string& spec, std::span<const int32_t> labels, int classes, int workers,
-                         uint64_t seed, const std::string& dataset = "", const Dataset* samples = nullptr);
+                         uint64_t seed, const std::string& dataset = "", const Dataset* samples = nullptr,
+                         const std::string& class_split = "fitted");
 
 /// Returns the shard of each worker for a value of --shard-order. "sequential" gives shard w to worker w, and "random"
 /// is a uniform permutation that depends only on `workers` and `seed`. Throws for other values.

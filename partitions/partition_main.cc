@@ -4,12 +4,11 @@
 #include <CLI/CLI.hpp>
 #include <fmt/ranges.h>
 
-#include <cerrno>
 #include <cstdio>
-#include <cstring>
 #include <filesystem>
 
 #include "kernels/base/error.h"
+#include "kernels/base/partial_file.h"
 #include "kernels/base/version.h"
 #include "partitions/data_warnings.h"
 #include "partitions/dataset.h"
@@ -26,7 +25,7 @@ using namespace skewbench;
 using namespace skewbench::partitions;
 
 struct Options {
-  std::string dataset = "fashion_mnist", data, skew = "iid", shard_order = "sequential", out, figure;
+  std::string dataset = "fashion_mnist", data, skew = "iid", shard_order, class_split = "exact", out, figure;
   int workers = 16;
   bool has_default_workers = true;
   uint64_t seed = 1;
@@ -39,7 +38,8 @@ void describe(CLI::App& app, Options& options) {
   app.add_option("--dataset", options.dataset, "Dataset to partition (see --list)")->capture_default_str();
   app.add_option("--data", options.data, "Folder of the dataset and of file: arguments");
   app.add_option("--skew", options.skew, "Partitioner (see --list)")->capture_default_str();
-  app.add_option("--shard-order", options.shard_order, "sequential | random, as in `train`")->capture_default_str();
+  app.add_option("--shard-order", options.shard_order, "sequential | random, with the default of `train`");
+  app.add_option("--class-split", options.class_split, "exact | fitted, as in `train`")->capture_default_str();
   app.add_option("--workers", options.workers, "Number of workers")->capture_default_str();
   app.add_option("--seed", options.seed, "Seed for the partition and for synthetic data")
       ->capture_default_str()
@@ -61,13 +61,6 @@ void print_list() {
     fmt::print("{}", two_columns("skew     " + entry.name, entry.description, 32));
 }
 
-void write_text(const std::string& path, const std::string& text) {
-  std::FILE* file = std::fopen(path.c_str(), "wx");  // x: fails if it exists
-  REQUIRE(file, "{} cannot be written: {}", path, std::strerror(errno));
-  const bool is_written = std::fwrite(text.data(), 1, text.size(), file) == text.size();
-  REQUIRE((std::fclose(file) == 0) && is_written, "{} could not be written completely", path);
-}
-
 void print_counts(const Histogram& histogram) {
   for (const auto& counts : histogram) fmt::print("{}\n", fmt::join(counts, " "));
 }
@@ -78,6 +71,19 @@ int workers_for(const Options& options, const std::string& skew, const Dataset& 
   if (skew.starts_with("file:"))
     return static_cast<int>(read_partition_file(split_argument(skew).argument).partition.size());
   return skew == "label-mod" ? std::min(options.workers, dataset.classes) : options.workers;
+}
+
+/// Writes both files or none, so that the same command can be repeated after a failure.
+void write_outputs(const Options& options, const PartitionFile& file, const std::string& title) {
+  if (!options.out.empty()) write_partition_file(options.out, file);
+  if (options.figure.empty()) return;
+  try {
+    REQUIRE(write_new_file(options.figure, histogram_svg(file.histogram, title)),
+            "{} already exists and will not be overwritten", options.figure);
+  } catch (const std::exception&) {
+    if (!options.out.empty()) std::filesystem::remove(options.out);
+    throw;
+  }
 }
 
 void run(const Options& options) {
@@ -100,11 +106,12 @@ void run(const Options& options) {
   if (options.holdout > 0) hold_out(dataset, options.holdout, options.seed);
   const int workers = workers_for(options, skew, dataset);
   PartitionFile file{data_name, skew_name, options.seed, {}, {}};
-  file.partition =
-      make_partition(skew, dataset.train.labels, dataset.classes, workers, options.seed, data_name, &dataset);
+  file.partition = make_partition(skew, dataset.train.labels, dataset.classes, workers, options.seed, data_name,
+                                  &dataset, in_lower_case(options.class_split));
   if (const std::string warning = coverage_warning(file.partition, dataset.train.count); !warning.empty())
     fmt::print(options.counts ? stderr : stdout, "WARNING: {}\n", warning);
-  const std::string order = in_lower_case(options.shard_order);
+  std::string order = in_lower_case(options.shard_order);
+  if (order.empty()) order = sorts_workers_by_label(skew) ? "random" : "sequential";
   file.partition = assign_shards(std::move(file.partition), shard_order(order, workers, options.seed));
   file.histogram = class_histogram(file.partition, dataset.train.labels, dataset.classes);
   std::string title = fmt::format("{}, {} over {} workers, seed {}", full_name, skew_name, workers, options.seed);
@@ -113,8 +120,7 @@ void run(const Options& options) {
     print_counts(file.histogram);
   else
     fmt::print("{}\n{}", title, histogram_text(file.histogram));
-  if (!options.out.empty()) write_partition_file(options.out, file);
-  if (!options.figure.empty()) write_text(options.figure, histogram_svg(file.histogram, title));
+  write_outputs(options, file, title);
 }
 
 }  // namespace

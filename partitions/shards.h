@@ -5,6 +5,7 @@
 #include <span>
 #include <vector>
 
+#include "kernels/base/error.h"
 #include "kernels/base/random.h"
 #include "partitions/partition.h"
 
@@ -39,6 +40,22 @@ inline std::vector<std::vector<int64_t>> bucket_by_class(std::span<const int64_t
   std::vector<std::vector<int64_t>> buckets(static_cast<std::size_t>(classes));
   for (const int64_t i : order) buckets[static_cast<std::size_t>(labels[static_cast<std::size_t>(i)])].push_back(i);
   return buckets;
+}
+
+/// Returns the samples of each class that has any, in a random order.
+inline std::vector<std::vector<int64_t>> shuffled_class_buckets(std::span<const int32_t> labels, int classes,
+                                                                uint64_t seed) {
+  auto buckets =
+      bucket_by_class(permutation(std::ssize(labels), partition_random(seed, 0, Draw::order)), labels, classes);
+  std::erase_if(buckets, [](const auto& bucket) { return bucket.empty(); });
+  return buckets;
+}
+
+/// Throws unless workers with `each` classes can hold all that are `present`.
+inline void require_coverable_classes(int64_t each, int64_t present, int workers) {
+  REQUIRE(each <= present, "cannot give each worker {} classes: only {} have samples", each, present);
+  REQUIRE(each * workers >= present, "{} workers with {} classes each cannot hold all {} classes; raise --workers",
+          workers, each, present);
 }
 
 }  // namespace skewbench::partitions

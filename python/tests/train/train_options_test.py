@@ -78,6 +78,7 @@ class Formulas(RunTest):
             "model": "logistic",
             "workers": str(N),
             "skew": "label-mod",
+            "shard-order": "sequential",
             "seed": "0",
             "batch": str(BATCH),
             "lr": str(RATE),

@@ -17,7 +17,7 @@ from skewbench import Error
 from skewbench.data.graphs import programs
 
 # The options of `train` that decide a split.
-SPLIT_OPTIONS = ("dataset", "data", "skew", "shard-order", "workers", "seed", "holdout")
+SPLIT_OPTIONS = ("dataset", "data", "skew", "shard-order", "class-split", "workers", "seed", "holdout")
 LAMBDA = 0.1  # the weight of the distance from the complete graph
 TIE_BREAK = 1e-9  # far above rounding, and below the costs that a single sample makes
 
