@@ -9,6 +9,7 @@
 #include "kernels/base/error.h"
 #include "partitions/loaders.h"
 #include "partitions/partition.h"
+#include "partitions/sample_fingerprints.h"
 
 namespace skewbench::partitions {
 namespace {
@@ -90,19 +91,16 @@ void hold_out(Dataset& dataset, int64_t count, uint64_t seed) {
       stratified_subset(train.labels, dataset.classes, count, seed, /*leaves_each_class=*/true);
   const auto label = [&](int64_t i) { return train.labels[static_cast<std::size_t>(i)]; };
   const SampleShape from = dataset.train_shape();
-  const int64_t height = dataset.shape.dims[0], row = dataset.shape.bytes() / height,
-                from_row = from.bytes() / from.dims[0];
-  const int64_t first =
-      (from.dims[0] - height) / 2 * from_row + (from.dims[1] - dataset.shape.dims[1]) / 2 * from.dims[2];
+  const CentreCrop crop(from, dataset.shape);
   Split test;
   test.count = count;
   test.samples.reserve(static_cast<std::size_t>(count * dataset.shape.bytes()));
   for (const int64_t i : held) {
     test.labels.push_back(label(i));
     if (!train.groups.empty()) test.groups.push_back(train.groups[static_cast<std::size_t>(i)]);
-    for (int64_t h = 0; h < height; ++h) {
-      const std::byte* const begin = train.sample(i, from) + first + h * from_row;
-      test.samples.insert(test.samples.end(), begin, begin + row);
+    for (int64_t h = 0; h < crop.rows; ++h) {
+      const std::byte* const begin = train.sample(i, from) + crop.first + h * crop.stride;
+      test.samples.insert(test.samples.end(), begin, begin + crop.row_bytes);
     }
   }
   std::vector<int64_t> all(static_cast<std::size_t>(train.count)), rest, groups;

@@ -352,6 +352,18 @@ TEST(Names, UnknownNameSuggestsTheClosest) {
   EXPECT_NE(refusal([&] { load_dataset("", "", 1); }), "");
 }
 
+TEST(HoldOut, TakesSamplesOfAnyNumberOfDimensions) {
+  const Dataset images = load_dataset("synthetic:2x3x2,4,50,10", "", 1);
+  Dataset expected = images;
+  hold_out(expected, 11, 7);
+  for (const std::vector<int64_t>& dims : {std::vector<int64_t>{12}, {4, 3}, {2, 1, 3, 2}}) {
+    Dataset others = images;
+    others.shape.dims = std::vector(dims);  // without spare capacity, which would hide a read from the sanitizer
+    hold_out(others, 11, 7);
+    EXPECT_EQ(others.test.samples, expected.test.samples);
+  }
+}
+
 TEST(HoldOut, KeepsEverySampleAndLabelInExactlyOneSet) {
   const Dataset whole = load_dataset("synthetic:3x3x1,4,50,10", "", 1);
   Dataset parted = whole;

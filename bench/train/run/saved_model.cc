@@ -99,9 +99,14 @@ void copy_to_rank_0(Context<T>& ctx, const Vectors<T>& models, int worker, T* de
   const MPI_Datatype type = std::is_same_v<T, float> ? MPI_FLOAT : MPI_DOUBLE;
   std::vector<T> model =
       rank == owner ? vector_on_host(ctx, models(worker)) : std::vector<T>(static_cast<std::size_t>(size));
-  if (rank != 0) MPI_CALL(MPI_Send(model.data(), static_cast<int>(size), type, 0, 0, communicator.handle()));
-  if (rank != owner)
-    MPI_CALL(MPI_Recv(model.data(), static_cast<int>(size), type, owner, 0, communicator.handle(), MPI_STATUS_IGNORE));
+  constexpr int64_t kPiece = 1 << 16;  // MPI counts with an int, which a whole model may exceed
+  for (int64_t begin = 0; begin < size && owner != 0; begin += kPiece) {
+    const auto count = static_cast<int>(std::min(kPiece, size - begin));
+    if (rank == owner)
+      MPI_CALL(MPI_Send(model.data() + begin, count, type, 0, 0, communicator.handle()));
+    else
+      MPI_CALL(MPI_Recv(model.data() + begin, count, type, owner, 0, communicator.handle(), MPI_STATUS_IGNORE));
+  }
   if (rank == 0) ctx.memory().upload(destination, model.data(), size * int64_t{sizeof(T)});
 }
 
@@ -136,6 +141,9 @@ void save_models(const Settings& settings, const CaseData& data, Context<T>& ctx
     });
   };
   save(kSavedAverage, evaluator.average_model());
+  exchange::agree(ctx.exchange().communicator(), [&] {
+    if (file) write_seen_samples(file->unfinished_hdf5(), data.seen);
+  });
   if (settings.save_model != "all") return;
   Buffer<T> destination(ctx.memory(), file ? ctx.layout().size() : 0);
   for (int worker = 0; worker < ctx.workers(); ++worker) {

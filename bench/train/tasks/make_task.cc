@@ -14,6 +14,7 @@
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
+#include "partitions/data_warnings.h"
 #include "partitions/dataset_name.h"
 #include "partitions/feature_skew.h"
 #include "partitions/similarity.h"
@@ -185,7 +186,11 @@ std::optional<partitions::Dataset> load_images(const Settings& settings) {
   const NameWithArgument parts = split_argument(located);
   partitions::Dataset images = partitions::load_dataset(parts.name == "collaboration" ? parts.argument : located,
                                                         settings.data, settings.hyper.seed);
-  if (!settings.task) apply_holdout(settings, images);
+  const bool uses_test = settings.holdout == 0;
+  partitions::require_sound_images(images, uses_test);
+  if (settings.task) return images;  // it may ignore the labels
+  partitions::require_sound_labels(images, uses_test);
+  apply_holdout(settings, images);
   return images;
 }
 
@@ -210,13 +215,14 @@ CaseData load_case(const Settings& settings, int local_rank, std::optional<parti
     apply_holdout(settings, data.dataset);
   }
   const std::string dataset_name = partitions::without_dataset_checksum(settings.options.text("dataset"));
-  data.partition =
-      partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels, data.dataset.classes,
-                                 settings.workers, settings.hyper.seed, dataset_name, &data.dataset);
+  data.partition = partitions::make_partition(settings.located.at("skew"), data.dataset.train.labels,
+                                              data.dataset.classes, settings.workers, settings.hyper.seed, dataset_name,
+                                              &data.dataset, settings.options.text("class-split"));
   const std::vector<int64_t> order =
       partitions::shard_order(settings.options.text("shard-order"), settings.workers, settings.hyper.seed);
   data.partition = partitions::assign_shards(std::move(data.partition), order);
   data.dataset.partitioned_samples = partitions::total_shard_size(data.partition);
+  if (local_rank == 0) data.seen = check_seen_samples(settings, data);
   if (split_argument(settings.located.at("skew")).name == "similar")
     data.dataset.test.workers = partitions::best_workers(data.dataset, data.partition, settings.hyper.seed);
   if (split_argument(settings.located.at("dataset")).name == "collaboration") {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "bench/train/step/task.h"
+#include "bench/train/tasks/seen_samples.h"
 #include "kernels/base/names.h"
 #include "partitions/dataset.h"
 #include "partitions/partition.h"
@@ -26,9 +27,11 @@ struct CaseData {
   partitions::Dataset dataset;
   partitions::Partition partition;
   std::shared_ptr<PythonTask> python{};  ///< the task of --task, which has supplied the dataset
+  SeenSamples seen{};                    ///< for --save-model, on the first rank of a host
 };
 
 /// Reads the images of --dataset, if the case has any. --holdout is applied, unless --task must see them first.
+/// Throws if they would give a meaningless test score.
 std::optional<partitions::Dataset> load_images(const Settings& settings);
 
 /// Reads files and is not collective. The rank on this host selects the GPU of --task.

@@ -86,8 +86,8 @@ def test_groups_take_the_forms_of_labels():
 
 def test_held_out_samples_keep_their_groups_and_labels_decide_otherwise(tmp_path):
     with h5py.File(tmp_path / "images.h5", "w") as file:
-        for part in ("train", "test"):
-            file[f"{part}/images"] = np.random.default_rng(0).integers(256, size=(40, 2, 2, 1), dtype=np.uint8)
+        for seed, part in enumerate(("train", "test")):
+            file[f"{part}/images"] = np.random.default_rng(seed).integers(256, size=(40, 2, 2, 1), dtype=np.uint8)
             file[f"{part}/labels"] = np.arange(40) % 5 // 4  # a fifth has label 1
         file["train/groups"] = np.repeat([7, 3], [10, 30])
 

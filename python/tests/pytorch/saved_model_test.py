@@ -101,6 +101,21 @@ def test_a_task_starts_from_the_average_with_its_frozen_part(trained):
         skewbench.load(rows)
 
 
+def test_a_task_validates_only_on_what_the_initial_model_has_not_seen(trained, tmp_path):
+    file, _, first = trained
+    options = dict(holdout=12, ranks=1, **SHORT)
+    with pytest.raises(skewbench.Error, match="its run had --holdout 0, not 12"):
+        skewbench.train(file, init=f"file:{first.file[0]}", **options)
+    start = f"file:{tmp_path}/start.h5"
+    skewbench.train(file, save_model="average", out=tmp_path / "start.h5", **options)
+    edited = tmp_path / "edited.py"
+    edited.write_text(TASK + "# the same data")
+    assert len(skewbench.train(edited, init=start, **options))
+    edited.write_text(TASK.replace("samples[:60]", "samples[59::-1]"))
+    with pytest.raises(skewbench.Error, match="its task had other data"):
+        skewbench.train(edited, init=start, **options)
+
+
 def test_a_model_that_is_not_there_is_refused(trained):
     path = trained[2].file[0]
     with pytest.raises(skewbench.Error, match="worker must be from 0 to 2"):
@@ -174,8 +189,8 @@ def test_a_built_in_network_comes_out_as_pytorch_would_hold_it(method, tmp_path)
     images = torch.randint(256, (40, 16, 16, 3), dtype=torch.uint8, generator=torch.Generator().manual_seed(0))
     labels = torch.arange(40) % 2
     with h5py.File(tmp_path / "images.h5", "w") as file:
-        for part in ("train", "test"):
-            file[f"{part}/images"], file[f"{part}/labels"] = images.numpy(), labels.numpy()
+        for part, pixels in (("train", 255 - images), ("test", images)):
+            file[f"{part}/images"], file[f"{part}/labels"] = pixels.numpy(), labels.numpy()
     first, second, third = (tmp_path / f"{number}.h5" for number in range(3))
     case = [f"--dataset=file:{tmp_path}/images.h5", "--pixels=0..1", "--workers=4", "--batch=4", "--epochs=3steps"]
     network = [*case, "--model=lenet5", "--norm=batch"]

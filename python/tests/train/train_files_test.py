@@ -104,7 +104,7 @@ class UserImages(FilesTest):
                 r"channel 2 .* constant at 255 .*numpy.delete\(images, 2, axis=3\)",
                 {"train_images": images | np.uint8([0, 0, 255])},
             ),
-            ("all training images are blank", {"train_images": 0 * images}),
+            ("images in train.images .* are identical", {"train_images": 0 * images}),
             ("is incomplete: run the same 'skewbench data prepare'", {"source_keys": [0]}),
             ("23 labels for 24 images", {"train_labels": labels[1:]}),
             ("train/labels .* 2 dimensions", {"train_labels": labels[:, None]}),
@@ -131,18 +131,45 @@ class UserImages(FilesTest):
             "none.h5 is missing in /nowhere; .* --data", *small(**OWN, dataset="file:none.h5", data="/nowhere"), ranks=2
         )
 
+    def test_data_that_would_give_a_meaningless_score_are_refused(self):
+        path = self.folder / "x.h5"
+        options = small(**OWN, dataset=f"file:{path}")
+        images, labels = arrays("train", 24).values()
+        others = arrays("test", 8)["test/images"]
+        for expected_message, changes in [
+            ("all training labels .* are 0", {"train_labels": 0 * labels}),
+            ("all test labels .* are 0", {"test_labels": 0 * labels[:8]}),
+            ("train/images .* only 0 and 1", {"train_images": images // 200}),
+            ("test/images .* only 0 and 1", {"test_images": others // 200}),
+            ("24 images in train/images .* identical", {"train_images": images[[9] * 24]}),
+            ("8 images in test/images .* identical", {"test_images": others[[0] * 8]}),
+            ("8 of the 8 test images", {"train_images": np.tile(images[:8], (3, 1, 1, 1)), "test_images": images[:8]}),
+            ("8 of the 8 test images", {"test_images": images[::-3, 1:5, 1:4]}),
+            ("3 of the 8 test images", {"test_images": np.concatenate([others[:5], images[[20, 4, 11]]])}),
+        ]:
+            write(path, **changes)
+            self.assert_refused(expected_message, *options)
+        code, _, errors = self.run_train(*options, "--holdout", "6", "--out", str(self.out / "x.h5"))
+        self.assertEqual(code, 0, errors)
+
+    def test_samples_may_repeat_by_chance(self):
+        path = self.folder / "x.h5"
+        bits = 255 * np.random.default_rng(0).integers(0, 2, (600, 1, 1, 9), np.uint8)
+        labels = bits[:, 0, 0, 0] // 255
+        write(
+            path, train_images=bits[:500], train_labels=labels[:500], test_images=bits[500:], test_labels=labels[500:]
+        )
+        code, _, errors = self.run_train(*small(**OWN, dataset=f"file:{path}"), "--out", str(self.out / "x.h5"))
+        self.assertEqual(code, 0, errors)
+
     def test_probable_mistakes_give_a_warning(self):
         path = self.folder / "x.h5"
         images, labels = arrays("train", 24).values()
         write(path)
         self.assertNotIn("WARNING", self.partition("--dataset", f"file:{path}"))
         for expected_message, changes in [
-            ("all training labels are 0", {"train_labels": 0 * labels}),
-            ("all test labels are 0", {"test_labels": 0 * labels[:8]}),
             ("has its own label", {"train_labels": np.arange(24)}),
             ("training images hold only 0 and 1", {"train_images": images // 200}),
-            ("test images that were compared are identical", {"test_images": images[[9] * 8]}),
-            ("test images repeat", {"test_images": images[:8]}),
             ("have 5 channels", {"train_images": images.swapaxes(2, 3), "test_images": images[9:17].swapaxes(2, 3)}),
             ("no training image has label 0", {"train_labels": labels + 1}),
         ]:
@@ -183,7 +210,8 @@ class Names(FilesTest):
     def test_a_case_names_files_by_their_content(self):
         edges, split = self.folder / "edges.txt", self.folder / "split.h5"
         edges.write_text("0 1\n1 2\n2 3\n")
-        self.partition("--dataset", "synthetic:8x8x1,4,64,16", "--workers", "4", "--skew", "label:100", "--out", split)
+        by_label = ("--skew=label:100", "--shard-order=sequential")
+        self.partition("--dataset", "synthetic:8x8x1,4,64,16", "--workers", "4", *by_label, "--out", split)
         case = self.show_case(*small(topology=f"file:{edges}", skew=f"file:{split}"))
         self.assertIn(f"/file:edges.txt@{digits(edges)}/n4/file:split.h5@{digits(split)}/", case)
         self.assertEqual(
@@ -253,7 +281,7 @@ class ShardOrder(FilesTest):
         self.assertNotIn(order, (other, sorted(order)))
         self.partition(*self.SPLIT, "--skew=label:50", "--out", self.folder / "split.h5")
         for skew in ("iid", "dirichlet:0.1", "label-mod", "quantity:1", "similar:1", f"file:{self.folder}/split.h5"):
-            shards = self.counts("--skew", skew)
+            shards = self.counts("--skew", skew, "--shard-order=sequential")
             self.assertEqual(self.counts("--skew", skew, "--shard-order=random"), [shards[at] for at in order], skew)
 
     def test_training_uses_that_order(self):
