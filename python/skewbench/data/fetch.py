@@ -141,7 +141,11 @@ def install(dataset: Dataset, target: Path, source: Path | None = None, mirror: 
         staged.mkdir()
         for name, content in files.items():
             (staged / name).write_bytes(content)
-        staged.rename(target)
+        try:
+            staged.rename(target)
+        except OSError:
+            if not is_installed(dataset, target):  # by a second command
+                raise
 
 
 def _download(url: str) -> bytes:

@@ -9,16 +9,14 @@ from __future__ import annotations
 import contextlib
 import gzip
 import itertools
-import os
 import re
-import tempfile
 import zlib
 from pathlib import Path
 
 import numpy as np
 from numpy.random import RandomState
 
-from skewbench import Error, paths
+from skewbench import Error, atomic_file, paths
 from skewbench.data import fetch
 from skewbench.hdf5_file import open_hdf5, write_attributes, write_dataset
 
@@ -167,13 +165,23 @@ def read_labels(dataset: str, data: Path | str | None = None) -> np.ndarray:
     )
 
 
-def write(path: Path, name: str, dataset: str, workers: int, seed: int, data: Path | str | None = None) -> None:
+def write(
+    path: Path,
+    name: str,
+    dataset: str,
+    workers: int,
+    seed: int,
+    data: Path | str | None = None,
+    overwrite: bool = False,
+) -> None:
     """Writes the published split of that name. Raises Error."""
     labels = read_labels(dataset, data)
-    write_shards(path, split(name, labels, workers, seed), labels, dataset, name, seed)
+    write_shards(path, split(name, labels, workers, seed), labels, dataset, name, seed, overwrite)
 
 
-def write_shards(path: Path, shards: Shards, labels: np.ndarray | None, dataset: str, spec: str, seed: int) -> None:
+def write_shards(
+    path: Path, shards: Shards, labels: np.ndarray | None, dataset: str, spec: str, seed: int, overwrite: bool = False
+) -> None:
     """Writes a split atomically, as partition_file.h defines. Its checksum covers the shards, not the HDF5 bytes."""
     indices = np.concatenate(shards).astype("<i8")
     offsets = np.cumsum([0, *map(len, shards)]).astype("<i8")
@@ -182,9 +190,8 @@ def write_shards(path: Path, shards: Shards, labels: np.ndarray | None, dataset:
     else:
         classes = int(labels.max()) + 1
         histogram = [np.bincount(labels[shard], minlength=classes) for shard in shards]
-    path.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=path.parent) as folder:
-        with open_hdf5(Path(folder, path.name), "w") as file:
+    with atomic_file.writing(path, overwrite=overwrite) as partial:
+        with open_hdf5(partial, "w") as file:
             write_dataset(file, "indices", indices)
             write_dataset(file, "offsets", offsets)
             write_dataset(file, "histogram", np.array(histogram))
@@ -198,4 +205,3 @@ def write_shards(path: Path, shards: Shards, labels: np.ndarray | None, dataset:
                 workers=len(shards),
                 content_crc32=f"{zlib.crc32(indices.tobytes() + offsets.tobytes()):08x}",
             )
-        os.replace(Path(folder, path.name), path)

@@ -5,10 +5,9 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-import uuid
 from pathlib import Path
 
-from skewbench import Error, paths
+from skewbench import Error, atomic_file, paths
 from skewbench.file_names import LAUNCH
 from skewbench.results import input_names
 from skewbench.sweep import driver
@@ -53,7 +52,8 @@ def _split_file(options: dict) -> Path:
         workers, seed = int(str(options["workers"])), int(str(options["seed"]))
         path = paths.WORK / f"results/splits/{dataset}/n{workers}" / input_names.split_file(name, seed)
         if not path.exists():
-            published_splits.write(path, name, dataset, workers, seed, options.get("data"))
+            # Several jobs may read the sweep at once. They write the same split.
+            published_splits.write(path, name, dataset, workers, seed, options.get("data"), overwrite=True)
     except (Error, ValueError, OSError) as error:
         raise Error(driver.with_sweep_options(f"split:{name} cannot be made: {error}")) from None
     return path
@@ -85,8 +85,5 @@ def _stl_fw_file(options: dict) -> Path:
         text = edge_list.format_weights(stl_fw.mixing_matrix(stl_fw.class_counts(with_defaults), int(degree)))
     except Error as error:
         raise Error(f"{topology} cannot be made for {' '.join(driver.arguments(split))}: {error}") from None
-    folder.mkdir(parents=True, exist_ok=True)
-    partial = path.with_suffix(f".{uuid.uuid4().hex}.partial")  # several jobs may read the sweep at once
-    partial.write_text(text)
-    partial.replace(path)
+    atomic_file.write_text(path, text, overwrite=True)  # several jobs may read the sweep at once
     return path
