@@ -129,11 +129,14 @@ IS_OPEN_MPI  = $(findstring Open MPI,$(shell $(SET_PATH) $(MPICXX) --showme:vers
 OTHER_MPICXX = $(shell command -v mpicxx.$(if $(findstring mpich,$(MPICXX)),openmpi,mpich))
 OTHER_BUILD  = $(BUILD)-other-mpi
 OTHER_DRIVER = $(PARALLEL_MAKE) NVCC= BUILD=$(OTHER_BUILD) MPICXX=$(notdir $(OTHER_MPICXX)) $(OTHER_BUILD)/bin/train
-test-full: ready-to-test ## run all of these, and the longest tests
+# The C++ tests run a second time, in a build with the sanitizers. ONLY=sanitized chooses these runs.
+SANITIZED    = $(if $(SANITIZE),,$(if $(findstring sanitize,$(or $(ONLY),sanitize)),$(BUILD)-sanitize))
+test-full: ready-to-test ## run all of these, the longest tests and the sanitizers
 	+$(if $(and $(findstring mpi,$(or $(ONLY),mpi)),$(OTHER_MPICXX)),$(OTHER_DRIVER))
 	+$(if $(and $(findstring undle,$(or $(ONLY),bundle)),$(CAN_BUNDLE)),$(MAKE) --no-print-directory bundle)
 	+$(if $(and $(findstring simgrid,$(or $(ONLY),simgrid)),$(CAN_SIMULATE)),$(PARALLEL_MAKE) $(ON_SIMGRID))
-	$(RUN_TESTS) --full
+	+$(if $(SANITIZED),$(PARALLEL_MAKE) NVCC= SANITIZE=1 BUILD=$(SANITIZED) tests)
+	$(RUN_TESTS) --full $(SANITIZED:%=--sanitized %)
 
 test-gpu: ## run the CUDA tests on a GPU; writes results/bench/gpu/
 	$(call set_up,benchmark fashion_mnist tools)

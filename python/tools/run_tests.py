@@ -29,6 +29,7 @@ HEARTBEAT_SECONDS = 5
 # A rank that spins while it waits may keep the core from the rank that it waits for, if another program is running.
 # NumPy's threads spin at each start of Python.
 SHARED_CORES = {"OMPI_MCA_mpi_yield_when_idle": "1", "OPENBLAS_NUM_THREADS": "1"}
+NO_LEAK_CHECK = {"ASAN_OPTIONS": "detect_leaks=0"}  # Open MPI leaks at start-up
 
 
 @dataclass
@@ -78,11 +79,13 @@ def on_each_rank_count(single: Invocation, program: Path, rank_counts: list[int]
         yield invocation
 
 
-def program_invocations(program: gtest_programs.Program, full: bool, cuda: str) -> list[Invocation]:
+def program_invocations(
+    program: gtest_programs.Program, full: bool, cuda: str, build: Path = BUILD
+) -> list[Invocation]:
     """Returns one invocation for each number of ranks and each thread order."""
     if cuda == "none" and (program.runs_cuda or program.tests_emulator):
         return [Invocation(program.name, skip="no nvcc: CUDA kernels are not built")]
-    path = program.path(BUILD)
+    path = program.path(build)
     invocations = [Invocation(program.name, [str(path)], environment=program.environment(full), program=path)]
     if program.uses_mpi:
         invocations = list(on_each_rank_count(invocations[0], path, program.ranks(full), full))
@@ -95,15 +98,23 @@ def program_invocations(program: gtest_programs.Program, full: bool, cuda: str) 
     return ordered
 
 
-def gtest_invocations(root: Path, only: re.Pattern, full: bool, cuda: str) -> Iterator[Invocation]:
+def gtest_invocations(root: Path, only: re.Pattern, full: bool, cuda: str, build: Path = BUILD) -> Iterator[Invocation]:
     """Yields the programs whose name matches `only`, and the others narrowed to their matching tests."""
     for program in gtest_programs.find(root):
         filters = ":".join(program.filters(only))
-        for invocation in program_invocations(program, full, cuda):
+        for invocation in program_invocations(program, full, cuda, build):
             if only.search(invocation.name):
                 yield invocation
             elif filters:
                 yield replace(invocation, command=[*invocation.command, f"--gtest_filter={filters}"])
+
+
+def sanitized_invocations(root: Path, build: Path) -> Iterator[Invocation]:
+    """Yields the C++ tests of a build with SANITIZE=1, apart from the long ones and those of CUDA."""
+    variables = {"SKEWBENCH_BUILD": str(build), "SKEWBENCH_TEST_FULL": "", "SKEWBENCH_TEST_CUDA": "none"}
+    for each in gtest_invocations(root, re.compile(""), False, "none", build):
+        if each.program:
+            yield replace(each, name=f"{each.name}, sanitized", environment=each.environment | variables)
 
 
 def pytorch_invocation(name: str, arguments: list[str]) -> Invocation:
@@ -161,7 +172,7 @@ class RunningTest:
             self.process = subprocess.Popen(
                 command,
                 cwd=root,
-                env={**SHARED_CORES, **launch.environment(), **variables},
+                env={**SHARED_CORES, **NO_LEAK_CHECK, **launch.environment(), **variables},
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
@@ -263,14 +274,26 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
 @click.option("--full", is_flag=True, help="Include the long tests.")
 @click.option("--part", type=click.Choice(["basic", "more"]), help="Those of `make test`, or the others [both].")
 @click.option("--only", default="", metavar="REGEX", help="Select programs, files or tests by name.")
+@click.option("--sanitized", type=click.Path(path_type=Path), help="Also run the C++ tests of this SANITIZE=1 build.")
 @click.option("--targets", is_flag=True, help="Print the programs to build, or nothing for all.")
 @click.option("--timeout", type=float, help="Seconds per program or file [600; 3600 with --full].")
 @click.option("--root", type=click.Path(path_type=Path), default=ROOT, hidden=True)
-def main(cuda: str, full: bool, part: str | None, only: str, targets: bool, timeout: float | None, root: Path) -> None:
+def main(
+    cuda: str,
+    full: bool,
+    part: str | None,
+    only: str,
+    sanitized: Path | None,
+    targets: bool,
+    timeout: float | None,
+    root: Path,
+) -> None:
     """Run the C++ and Python tests, and count them."""
     pattern = parse_only(only)
     invocations = list(pytest_invocations(root, pattern))  # the longest start first
     invocations += gtest_invocations(root, pattern, full, cuda)
+    if sanitized:
+        invocations += [each for each in sanitized_invocations(root, sanitized.absolute()) if pattern.search(each.name)]
     if part == "basic":
         invocations = [each for each in invocations if not slower_tests.includes(each.name)]
     elif part == "more":

@@ -96,6 +96,13 @@ def test_googletest_output_is_counted(lines, exit_code, expected):
     assert (counts.passed, counts.failures, counts.problem) == expected
 
 
+def test_a_finding_of_the_sanitizers_fails_the_run(project, tmp_path):
+    project.add("kernels/a_test")
+    write_file(tmp_path / "other/tests/kernels/a_test", "#!/bin/bash\necho $ASAN_OPTIONS; exit 1", executable=True)
+    assert project.run("--sanitized", tmp_path / "other") == "1 passed, 1 failed, 0 skipped"
+    assert "failed: kernels/a_test, sanitized" in project.output and "detect_leaks=0" in project.output
+
+
 def test_skips_carry_their_reason():
     lines = [RUN("A.a"), "a_test.cc:3: Skipped", "no CUDA", "device", "", SKIP("A.a"), RUN("A.b"), SKIP("A.b"), RAN(2)]
     counts = count_gtest("\n".join([*lines, "  YOU HAVE 1 DISABLED TEST"]), 0)
