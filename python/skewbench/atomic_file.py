@@ -44,6 +44,19 @@ def write_text(path: Path, text: str, *, overwrite: bool) -> None:
         partial.write_text(text, encoding="utf-8", errors="surrogateescape")
 
 
+def append_text(path: Path, text: str) -> None:
+    """Appends all of the text or, on a full disk, none: the start of a number is a number too. Raises OSError."""
+    remaining = text.encode(errors="surrogateescape")
+    with open(path, "ab", buffering=0) as file:
+        size = file.tell()
+        try:
+            while remaining:
+                remaining = remaining[file.write(remaining) :]
+        except OSError as error:
+            file.truncate(size)
+            raise OSError(error.errno, error.strerror, str(path)) from None
+
+
 def _reserve(path: Path) -> None:
     """Takes the name in one step. Unlike a hard link, this works on every file system."""
     try:

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import resource
 
 import pytest
 
@@ -25,6 +26,19 @@ def test_of_two_writers_only_the_first_to_finish_gets_the_name(tmp_path):
         atomic_file.write_text(path, "fast", overwrite=False)
     assert path.read_text() == "fast"
     assert os.listdir(path.parent) == ["graph.txt"]
+
+
+def test_a_line_that_does_not_fit_is_not_cut(tmp_path):
+    path = tmp_path / "rates.toml"
+    atomic_file.append_text(path, "a = 0.1\n")
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (16, limits[1]))
+    try:
+        with pytest.raises(OSError, match="rates.toml"):
+            atomic_file.append_text(path, "b = 0.025\n")
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+    assert path.read_text() == "a = 0.1\n"
 
 
 def test_overwriting_keeps_links_and_pipes(tmp_path):
