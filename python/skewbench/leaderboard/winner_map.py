@@ -12,7 +12,7 @@ from skewbench.report.figure_style import plt
 
 CAPTION = (
     "Numbers: speed-up of the fastest entry over all-reduce, in simulated time. "
-    "Pale: it is not the fastest with every seed."
+    "Pale: it is not the fastest with every seed, or its lead is less than the time between two evaluations."
 )
 HATCHES = ("", "////", "\\" * 4, "xxxx")
 
@@ -71,7 +71,7 @@ def _draw_cell(
     if winner is None:
         panel.text(column, row, "none", ha="center", va="center")
         return
-    is_clear = _is_first_with_every_seed(winner, result, network)
+    is_clear = _is_first_with_every_seed(winner, result, network) and len(result.fastest(network)) == 1
     square = plt.Rectangle((column - 0.5, row - 0.5), 1, 1, **fills[winner.name])
     square.set_alpha(1 if is_clear else 0.35)
     panel.add_patch(square)

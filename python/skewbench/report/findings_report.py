@@ -21,6 +21,7 @@ COLOURS = {SUPPORTED: "#00764f", NOT_SUPPORTED: "#b3261e", INCONCLUSIVE: "#8a610
 GREY = "#8c959f"
 POINTS = "points of accuracy"
 POINT_TICKS = (-50, -20, -10, -5, -2, 0, 2, 5, 10, 20, 50)
+OWN_RUNS = "runs are your own"
 HEADER = ["effect", "95 % interval", "hypothesis", "verdict"]
 ROW_INCHES = 0.4
 ROWS_BELOW_PANEL = 1.6
@@ -34,7 +35,7 @@ def render(claim: Claim, format: str = "text") -> str:
         rows = [[*_as_row(one), scope_text(one), effect_text(one)] for one in claim.findings]
         table = layout.Block("", [*HEADER, "runs", "calculation"], rows)
         for row, finding in enumerate(claim.findings):
-            table.warn(_run_notes(claim, [finding]), [row])
+            table.warn([note for note in _run_notes(claim, [finding]) if not note.endswith(OWN_RUNS)], [row])
         return layout.as_csv(table)
     return layout.render(block(claim), format)
 
@@ -108,7 +109,7 @@ def _run_notes(claim: Claim, findings: list[Finding]) -> list[str]:
         notes.append(f"{diverged} of {len(cases)} runs diverged, and count at chance level")
     own = sum(not isinstance(run, StoredRun) for run in runs)
     if own:
-        note = f"{own} of {len(cases)} runs are your own"
+        note = f"{own} of {len(cases)} {OWN_RUNS}"
         outdated = sum(case.outdated and is_usable(case) for case in cases)
         if outdated:
             note += f", and {outdated} of those are outdated: made by different code"

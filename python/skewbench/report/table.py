@@ -482,13 +482,20 @@ def _chosen_notes(grid: Grid) -> list[str]:
     for option in grid.chosen:
         for value in sorted(set(grid.values(option)) - {CHOSEN_BY_CASE[option]}):
             cases = [case for case in grid.cases if case.options.get(option) == value]
-            where = []
-            for name in ("algorithm", "topology", "skew", user_code.OPTION):
-                values = sorted({case.options.get(name, "") for case in cases})
-                if len(values) < len(grid.values(name)) and "" not in values:
-                    where.append(first_few(list(map(methods.name, values)) if name == "algorithm" else values))
-            parts.append(f"{option} {value} ({'; '.join(where) or f'{len(cases)} cases'})")
+            parts.append(f"{option} {value} ({_shared_text(grid, cases)})")
     return [f"some cases have {', '.join(parts)}"] if parts else []
+
+
+def _shared_text(grid: Grid, cases: list[Outcome]) -> str:
+    """Describes some of a grid's cases by the values that set them apart."""
+    parts, matching = [], grid.cases
+    for option in ("algorithm", "topology", "skew", user_code.OPTION):
+        values = sorted({case.options.get(option, "") for case in cases})
+        narrowed = [case for case in matching if case.options.get(option, "") in values]
+        if len(narrowed) < len(matching) and "" not in values:
+            parts.append(first_few(list(map(methods.name, values)) if option == "algorithm" else values))
+            matching = narrowed
+    return "; ".join(parts) or f"{len(cases)} of {len(grid.cases)}"
 
 
 def _mark_notes(grid: Grid) -> list[str]:

@@ -111,7 +111,7 @@ def load_folder(folder: Path | str, check_build: bool = False) -> SweepResults:
 def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bool = False) -> SweepResults:
     """Joins result files, folders and CSVs of stored runs for a report that goes to `folder`. Raises Error.
 
-    Runs of the same case get the option "file", which distinguishes them.
+    Runs of the same case and version get the option "file", which distinguishes them.
     """
     found = [paths.find(source) for source in sources]
     absent = [str(source) for source in found if not source.exists()]
@@ -128,14 +128,15 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
             outcomes += part.cases
             notes += part.notes
     distinct = {(outcome.required_run.path.resolve(), outcome.name): outcome for outcome in outcomes}
+    outcomes = list(distinct.values())
+    notes += user_code.label_versions(outcomes)
     by_setting = collections.defaultdict(list)
-    for outcome in distinct.values():
-        by_setting[re.sub(r"/seed\d+", "", outcome.name)].append(outcome)
+    for outcome in outcomes:
+        by_setting[re.sub(r"/seed\d+", "", outcome.name), outcome.options.get(user_code.OPTION)].append(outcome)
     for seeds in by_setting.values():
         if len({outcome.name for outcome in seeds}) < len(seeds):
             _label_by_file(seeds)
-    outcomes = list(distinct.values())
-    return SweepResults("comparison", Path(folder), outcomes, notes + user_code.label_versions(outcomes))
+    return SweepResults("comparison", Path(folder), outcomes, notes)
 
 
 def collect(

@@ -45,7 +45,7 @@ def replayed(run, network, step=6, placements=1):
 
 def test_a_stored_run_takes_the_time_of_a_real_one_and_one_more_mean(tmp_path, monkeypatch):
     monkeypatch.setattr(stored, "FOLDER", tmp_path / "stored")
-    fedavg = {"algorithm": "fedavg:every=4", "topology": "complete"}
+    fedavg = {"algorithm": "fedavg:every=4", "topology": "complete", "last-round": "open"}
     for seed in (1, 2):
         stored.add("tiny", trained(fedavg | {"seed": seed}, tmp_path / f"{seed}.h5"))
     assert len((tmp_path / "stored/tiny.timetables.jsonl").read_text().splitlines()) == 1
