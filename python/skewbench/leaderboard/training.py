@@ -63,9 +63,11 @@ class LeaderboardRuns:
         self.folder = sweep_cases.RUNS / workload.sweep
         grid = [options | {"comm-trace": True} for _, _, options in specs]
         file = SweepFile({"name": workload.sweep, "grid": grid}, path="the leaderboard")
-        known = stored.outcomes(workload.legacy_sweep) | stored.outcomes(workload.sweep)
+        cases = cases_of(file, grid)
+        stored_runs = stored.runs(workload.sweep) + stored.runs(workload.legacy_sweep)
+        known = stored.checked_outcomes(stored_runs, {case.name: case.build_hash for case in cases})
         self.trials = []
-        for (entry, setting, _), case in zip(specs, cases_of(file, grid)):
+        for (entry, setting, _), case in zip(specs, cases):
             if ".py@" in case.config["algorithm"]:  # hidden shared state would be communication at no cost
                 case.options["replica-check"] = "all"
             self.trials.append(Trial(entry, setting, case, known.get(case.name)))
@@ -74,7 +76,7 @@ class LeaderboardRuns:
     def for_entries(workload: Workload, entries: list[Entry], rules: Rules) -> LeaderboardRuns:
         """Returns the runs that are scored: each setting with each seed.
 
-        A score comes from one version of the code. So a user's entry has either only stored runs of one, or none.
+        A score comes from one version of the code. So a user's entry has stored runs for all trials, or for none.
         """
         specs = []
         for entry in entries:
@@ -84,7 +86,7 @@ class LeaderboardRuns:
         baselines = leaderboard_entries(rules)
         for entry in entries:
             trials = [trial for trial in group.trials if trial.entry == entry]
-            runs = [trial.stored.required_run for trial in trials if trial.stored]
+            runs = [trial.stored.required_run for trial in trials if trial.stored and not trial.stored.outdated]
             if entry not in baselines and (len(runs) < len(trials) or user_code.ambiguous_versions(runs)):
                 for trial in trials:
                     trial.stored = None

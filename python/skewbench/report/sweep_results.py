@@ -14,8 +14,7 @@ class Tuning:
     """How a sweep file chooses its learning rates."""
 
     path: str  # of the file
-    has_table: bool  # [tune]
-    is_tuned: bool  # some cases take their learning rate from that search
+    is_tuned: bool  # some cases take their learning rate from a search
     has_lr_in_grid: bool
 
 

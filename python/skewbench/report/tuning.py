@@ -19,7 +19,6 @@ NON_METHOD_OPTIONS = {
     *CLOCK_OPTIONS,
     *("workers", "dataset", "shard-order", "epochs", "drop", "absence", "lr", "file"),
 }
-VALIDATION_FRACTION = 0.1  # of the training set, in the suggested tuning command
 
 
 class Advice(NamedTuple):
@@ -57,11 +56,7 @@ def advice(sweep: SweepResults, grid: Grid) -> Advice | None:
         text += "Remove lr from each [[grid]], and run:"
     else:
         text += "This sweep is untuned. To tune it:"
-
-    command = ["skewbench", "sweep", "tune", tuning.path if tuning else "FILE.toml"]
-    if tuning is None or not tuning.has_table:
-        command += ["--holdout", str(_validation_samples(grid))]
-    return Advice(text, shlex.join(command))
+    return Advice(text, shlex.join(["skewbench", "sweep", "tune", tuning.path if tuning else "FILE.toml"]))
 
 
 def _method(grid: Grid, case: Outcome) -> tuple:
@@ -82,13 +77,3 @@ def _shared_learning_rates(grid: Grid) -> list[str]:
     if any(len(values) > 1 for values in shared):
         return []
     return [rate for rate in grid.values("lr") if {rate} in shared]
-
-
-def _validation_samples(grid: Grid) -> int:
-    if "quadratics" in grid.values("model"):  # they have no test set to protect
-        return 0
-    sizes = []
-    for run in grid.runs:
-        if run.rows["epoch"][-1] > 0:
-            sizes.append(run.rows["samples"][-1] / run.rows["epoch"][-1])
-    return max(1, round(VALIDATION_FRACTION * min(sizes, default=0)))

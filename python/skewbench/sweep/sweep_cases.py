@@ -6,14 +6,14 @@ import collections
 import contextlib
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from skewbench import Error, paths, user_sources
 from skewbench.report.findings import Claim, Finding
 from skewbench.report.sweep_results import SweepResults, Tuning
-from skewbench.results import stored, user_code
+from skewbench.results import outdated_tasks, stored, user_code
 from skewbench.results.outcome import UNSTATED, Outcome
 from skewbench.results.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
 from skewbench.sweep import case_state, driver, sweep_file
@@ -58,7 +58,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         sweep.notes.append(f"{problem}: cases without a result are not shown, and outdated results cannot be detected")
     sweep.notes += user_code.label_versions(sweep.cases)
     has_lr_in_grid = any("lr" in choice for choice in file.choices)
-    sweep.tuning = Tuning(str(file.path), "tune" in file.content, is_tuned, has_lr_in_grid)
+    sweep.tuning = Tuning(str(file.path), is_tuned, has_lr_in_grid)
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
     return sweep
@@ -143,7 +143,7 @@ def collect(
     name: str,
     folder: Path,
     expected: list[Case],
-    stored_runs: Iterable[Run] = (),
+    stored_runs: Sequence[stored.StoredRun] = (),
     check_build: bool = False,
     only_expected: bool = False,
     is_tuned: bool = False,
@@ -167,11 +167,11 @@ def collect(
     superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
     if superseded:
         outcomes = _with_superseded(outcomes, superseded, now, notes)
-    for index, match in enumerate(match_runs(expected, stored_runs)):
+    checked = stored.checked_outcomes(stored_runs, {case.name: case.build_hash for case in expected if case.text})
+    for index, (case, match) in enumerate(zip(expected, match_runs(expected, stored_runs))):
         if match and not outcomes[index].has_ended:
-            outcomes[index] = Outcome(match.config, match.case, match.verdict, match)
-    for outcome, case in zip(outcomes, expected):
-        outcome.stated = case.stated.keys()
+            outcomes[index] = checked.get(case.name) or Outcome(match.config, match.case, match.verdict, match)
+        outcomes[index] = replace(outcomes[index], stated=case.stated.keys())
     if is_tuned:
         found = _without_untuned_runs(found, expected, notes)
     others = list(found.values())
@@ -348,6 +348,7 @@ def _case_outcome(case: Case, run: Run | None, now: case_state.Folder) -> Outcom
 
 def _run_outcome(run: Run, build_hash: str | None, now: case_state.Folder, edited: list[str]) -> Outcome:
     """`build_hash` is that of the current sources, if known. `edited` are the user's inputs that have changed."""
+    edited = edited + outdated_tasks.edits(run)
     outdated = bool(edited) or (build_hash is not None and run.environment.get("build") != build_hash)
     state, reason = run.verdict, run.reason
     stem = UNFINISHED_NAME.sub("", run.path.name)

@@ -160,16 +160,15 @@ def test_a_division_shows_its_entries_and_the_baseline(capsys, division, entry):
 
 
 def test_missing_runs_of_the_reference_are_an_error(monkeypatch):
-    monkeypatch.setattr(stored, "outcomes", lambda sweep: {})
+    monkeypatch.setattr(stored, "runs", lambda sweep: [])
     with pytest.raises(Error, match="All-reduce lacks stored runs on mlp16"):
         command.main(["--only=^all-reduce", "--dry-run"])
 
 
 def test_an_entry_that_lacks_one_run_is_left_out_of_all_workloads_until_store_trains_it(monkeypatch, capsys):
-    outcomes = {name: stored.outcomes(name) for name in ("leaderboard-mlp16", "leaderboard-gpt")}
-    mlp16 = outcomes["leaderboard-mlp16"]
-    del mlp16[next(name for name in mlp16 if "powersgd" in name)]
-    monkeypatch.setattr(stored, "outcomes", lambda sweep: outcomes.get(sweep, {}))
+    runs = {name: stored.runs(name) for name in ("leaderboard-mlp16", "leaderboard-gpt")}
+    lacking = next(run.name for run in runs["leaderboard-mlp16"] if "powersgd" in run.name)
+    monkeypatch.setattr(stored, "runs", lambda sweep: [run for run in runs.get(sweep, []) if run.name != lacking])
     arguments = ["--only=power", "--workload=mlp16,gpt", "--network=ethernet"]
     command.main([*arguments, "--format=csv"], standalone_mode=False)
     printed = capsys.readouterr()

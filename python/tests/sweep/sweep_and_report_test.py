@@ -40,7 +40,7 @@ def test_the_command_in_a_report_tunes_a_shared_learning_rate(cli, tmp_path):
     sweep = defaults + '[[grid]]\nworkers = 4\nalgorithm = ["d_psgd", "relaysgd"]\nseed = 1'
     (tmp_path / "small.toml").write_text(sweep)
     cli("sweep", "run", "small.toml")
-    command = "sweep tune small.toml --holdout 16"
+    command = "sweep tune small.toml"
     assert f"\n  skewbench {command}\n" in cli("report", "small.toml").stdout
     assert command in (tmp_path / "results/runs/small/report.html").read_text(encoding="utf-8")
 
