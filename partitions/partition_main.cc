@@ -3,6 +3,7 @@
 //   skewbench data split --skew dirichlet:0.1 --workers 16 --out split.h5 --figure split.svg
 #include <CLI/CLI.hpp>
 #include <fmt/ranges.h>
+#include <hdf5.h>
 
 #include <cstdio>
 #include <filesystem>
@@ -126,6 +127,7 @@ void run(const Options& options) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  H5dont_atexit();  // HDF5's exit handler crashes on a file that a full disk kept open
   CLI::App app("Splits a training set over workers and shows the classes of each.");
   app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
   Options options;

@@ -6,12 +6,13 @@ It follows kernels/base/hdf5_handles.h.
 from __future__ import annotations
 
 import os
+from typing import BinaryIO
 
 import h5py
 import numpy as np
 
 
-def open_hdf5(path: os.PathLike | str, mode: str = "r") -> h5py.File:
+def open_hdf5(path: os.PathLike | str | BinaryIO, mode: str = "r") -> h5py.File:
     """Like h5py.File. It raises BlockingIOError if another program holds the lock, and ignores other lock errors."""
     version = None if mode == "r" else ("v110", "v110")  # the first format in which all metadata have checksums
     try:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import gzip
+import io
 import itertools
 import re
 import zlib
@@ -190,18 +191,20 @@ def write_shards(
     else:
         classes = int(labels.max()) + 1
         histogram = [np.bincount(labels[shard], minlength=classes) for shard in shards]
+    content = io.BytesIO()  # HDF5 crashes on a file that a full disk keeps it from closing
+    with open_hdf5(content, "w") as file:
+        write_dataset(file, "indices", indices)
+        write_dataset(file, "offsets", offsets)
+        write_dataset(file, "histogram", np.array(histogram))
+        write_attributes(
+            file,
+            schema="skewbench-partition",
+            schema_version=1,
+            dataset=dataset,
+            spec=spec,
+            seed=seed,
+            workers=len(shards),
+            content_crc32=f"{zlib.crc32(indices.tobytes() + offsets.tobytes()):08x}",
+        )
     with atomic_file.writing(path, overwrite=overwrite) as partial:
-        with open_hdf5(partial, "w") as file:
-            write_dataset(file, "indices", indices)
-            write_dataset(file, "offsets", offsets)
-            write_dataset(file, "histogram", np.array(histogram))
-            write_attributes(
-                file,
-                schema="skewbench-partition",
-                schema_version=1,
-                dataset=dataset,
-                spec=spec,
-                seed=seed,
-                workers=len(shards),
-                content_crc32=f"{zlib.crc32(indices.tobytes() + offsets.tobytes()):08x}",
-            )
+        partial.write_bytes(content.getbuffer())

@@ -3,6 +3,7 @@
 import resource
 import signal
 import subprocess
+import sys
 
 import h5py
 import pytest
@@ -29,14 +30,24 @@ def test_the_defaults_are_those_of_train(options, tmp_path):
     assert (set(counts.sum(axis=1)) == {50}) == ("--class-split=fitted" not in options)
 
 
-def test_a_figure_that_cannot_be_written_leaves_no_file(tmp_path):
-    def limit_files():
-        signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
-        resource.setrlimit(resource.RLIMIT_FSIZE, (1000, 1000))
+def limit_files():
+    """Makes writes fail as on a full disk."""
+    signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1000, 1000))
 
-    command = [program("partition"), *DATA]
-    for files, prepare in ((["--figure=a.svg"], limit_files), (["--out=a.h5", "--figure=missing/a.svg"], None)):
-        assert subprocess.run([*command, *files], cwd=tmp_path, capture_output=True, preexec_fn=prepare).returncode == 1
+
+def test_a_failed_write_is_an_error_and_leaves_no_file(tmp_path):
+    split = [program("partition"), "--dataset=synthetic:1x1x1,10,40000,10"]
+    script = """import pathlib, numpy; from skewbench.data.published_splits import write_shards
+write_shards(pathlib.Path("a.h5"), [numpy.arange(40000)], None, "own", "converted", seed=0)"""
+    for command, prepare, message in [
+        ([*split, "--figure=a.svg"], limit_files, "File too large"),
+        ([*split, "--out=a.h5"], limit_files, "File too large"),
+        ([sys.executable, "-Bc", script], limit_files, "File too large: 'a.h5'"),
+        ([*split, "--out=a.h5", "--figure=missing/a.svg"], None, "missing"),
+    ]:
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, preexec_fn=prepare)
+        assert done.returncode == 1 and message in done.stderr
         assert not list(tmp_path.iterdir())
 
 
