@@ -186,7 +186,7 @@ def test_a_sweep_shows_own_results_and_stored_runs_for_the_other_cases(make_run,
     (no_runs / "s" / f"{cases[2].stem}.log").write_text("# 2026-01-01T00:00:00Z exit 1\n")
     sweep = sweep_cases.load_sweep(file)
     shown = [(outcome.state, outcome.accuracy()) for outcome in sweep.cases]
-    assert shown == [("OUTDATED", 90), ("PASSED", 40), ("FAILED", None), ("MISSING", None)]
+    assert shown == [("OUTDATED", 90), ("OUTDATED", 40), ("FAILED", None), ("MISSING", None)]
 
 
 def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
