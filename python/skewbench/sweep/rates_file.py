@@ -10,7 +10,7 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from skewbench import Error, file_checksum, paths, user_sources
+from skewbench import Error, atomic_file, file_checksum, paths, user_sources
 from skewbench.option_values import same_value
 from skewbench.toml_file import read_toml
 
@@ -58,14 +58,13 @@ def append(path: Path, rate: Rate, comment: str) -> None:
             fcntl.flock(file, fcntl.LOCK_EX)
         file.seek(0)
         text = file.read()
-        if not text:
-            file.write(HEADER)
-        elif not text.endswith("\n"):
-            file.write("\n")
+        added = "" if text else HEADER
+        if text and not text.endswith("\n"):
+            added += "\n"
         last_section = text.rpartition("[[tuned]]\n")[2]
         if not last_section.startswith(heading) or f"\n{line}" in last_section:
-            file.write(f"\n[[tuned]]\n{heading}")
-        file.write(f"{line}{rate.value:g}  # {comment}\n")
+            added += f"\n[[tuned]]\n{heading}"
+        atomic_file.append_text(path, f"{added}{line}{rate.value:g}  # {comment}\n")
 
 
 def option_text(value: object, data: str = "") -> str:

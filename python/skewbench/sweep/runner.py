@@ -20,7 +20,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from skewbench import Error, paths
+from skewbench import Error, atomic_file, paths
 from skewbench.launch import launch, repository
 from skewbench.launch.progress import Bars, duration, say
 from skewbench.names import first_few
@@ -95,7 +95,7 @@ class RunningTask:
         elif self.earlier_core_seconds and not self.attempt.has_trained:
             return  # it may still resume
         with contextlib.suppress(OSError):
-            self.task.file("cost").write_text(f"{seconds:.2f}\n")
+            atomic_file.write_text(self.task.file("cost"), f"{seconds:.2f}\n", overwrite=True)
 
 
 class Runner:

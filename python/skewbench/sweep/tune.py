@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from skewbench import Error, file_names, paths, user_sources
+from skewbench import Error, atomic_file, file_names, paths, user_sources
 from skewbench.file_names import LAUNCH
 from skewbench.launch import cleanup
 from skewbench.launch.progress import say
@@ -120,8 +120,7 @@ def add_tune_table(path: str, holdout: int | None, overrides: list[str]) -> None
     if None not in seeds:
         table += f"seed = {max(TUNING_SEED, *(int(str(seed)) + 1 for seed in seeds))}\n"
     _check_writable(file)
-    with open(paths.find(path), "a", encoding="utf-8") as out:
-        out.write(table)
+    atomic_file.append_text(paths.find(path), table)
     say(f"Added a [tune] table to {path}.")
 
 
