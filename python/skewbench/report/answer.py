@@ -11,7 +11,7 @@ import numpy as np
 from skewbench.report import methods, tuning
 from skewbench.report.layout import listed
 from skewbench.report.result_table import Cell, Grid
-from skewbench.report.table import OUTDATED_MARK
+from skewbench.report.table_notes import OUTDATED_MARK
 from skewbench.results.outcome import Outcome
 
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it

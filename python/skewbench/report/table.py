@@ -11,8 +11,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from skewbench.names import first_few
-from skewbench.report import cost_range, methods, speed_up, tuning
+from skewbench.report import cost_range, methods, speed_up, table_notes, tuning
 from skewbench.report.cost_range import Range
 from skewbench.report.layout import Block, bytes_text
 from skewbench.report.result_table import (
@@ -21,7 +20,6 @@ from skewbench.report.result_table import (
     Cell,
     Grid,
     Row,
-    count_range,
     driver_warnings,
     number,
     sample_size,
@@ -30,14 +28,11 @@ from skewbench.report.result_table import (
     worst_state,
 )
 from skewbench.report.sweep_results import SweepResults
-from skewbench.results import stored, user_code
-from skewbench.results.outcome import CHOSEN_BY_CASE, state_text
+from skewbench.report.table_notes import NO_CASE, OUTDATED_MARK, UNFINISHED
+from skewbench.results import stored
 from skewbench.results.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
 
 DEFAULT_TARGET = 80.0  # percent
-OUTDATED_MARK = "‡"
-NO_CASE = "·"
-UNFINISHED = "(in brackets): not finished, the latest evaluation so far"
 MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")
 SETTINGS = (*MAIN_SETTINGS, "lr-schedule", "momentum", "weight-decay", "init")
 ROUTES = {"ring": "around a ring", "tree": "along a tree", "direct": "directly", "fastest": "by the fastest route"}
@@ -167,7 +162,7 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
     else:
         loss = Column(Cell.loss_text, None if grid.stops_at_target else Cell.losses)
         name, main = "loss", _block(grid, "Loss of the averaged model", {"loss": loss})
-    main.notes += _notes(sweep, grid)
+    main.notes += table_notes.main(sweep, grid)
     blocks = {name: main}
 
     if any(cell.finished for cell in grid.cells):
@@ -246,7 +241,10 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     if sample_size(grid.runs):
         block.csv_headers["worst"] = worst
         worst += " workers"
-    block.notes = [f"worst: the {worst}; sent: mean bytes per worker; both at {strongest}", *_notes(sweep, grid)]
+    block.notes = [
+        f"worst: the {worst}; sent: mean bytes per worker; both at {strongest}",
+        *table_notes.main(sweep, grid),
+    ]
     _warn_of_rows(block, grid, rows)
     block.warn(sweep.problems)
     return block
@@ -254,7 +252,7 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
 
 def on_its_own(block: Block, sweep: SweepResults, grid: Grid) -> Block:
     """Returns a table that is printed without the rest of the report, with the warnings that apply to it."""
-    notes = _warning_notes(grid) + _outdated_notes(grid)
+    notes = table_notes.warnings(grid) + table_notes.outdated(grid)
     advice = None if tuning.is_ranked(grid) else tuning.advice(sweep, grid)
     if advice:
         notes.append(f"{advice.text} `{advice.command}`")
@@ -316,7 +314,7 @@ def _own_block(grid: Grid) -> Block:
     most_without = max((np.count_nonzero(run.recorded[OWN_SAMPLES][-1] == 0) for run in runs), default=0)
     if most_without:
         block.notes.append(f"workers without own test samples are left out: up to {most_without} in a run")
-    block.notes += _mark_notes(grid)
+    block.notes += table_notes.marks(grid)
     return block
 
 
@@ -326,7 +324,7 @@ def _metric_block(grid: Grid, name: str) -> Block:
         METRICS["average"]: Column(functools.partial(Cell.metric_text, name=name, averaged_model=True)),
     }
     block = _block(grid, f"{name} at the last evaluation", columns)
-    block.notes += sampling_notes(run.worker_counts for run in grid.runs) + _mark_notes(grid)
+    block.notes += sampling_notes(run.worker_counts for run in grid.runs) + table_notes.marks(grid)
     if any(len(cell.finished) > 1 for cell in grid.cells):
         block.notes.append("± is the sample standard deviation over seeds")
     return block
@@ -350,7 +348,7 @@ def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
     if any(" to " in text or "≤" in text for row in block.rows for text in row[block.labels :]):
         block.notes.append("a to b, ≤ b: the target was reached between two evaluations; --eval-every narrows that")
-    block.notes += _sampling_notes(grid) + grid.seed_notes() + _old_clock_notes(grid)
+    block.notes += table_notes.sampling(grid) + grid.seed_notes() + _old_clock_notes(grid)
     if any(text.startswith("reached by") for row in block.rows for text in row):
         block.notes.append("reached by k of n: k seeds reached the target and the others did not, so there is no mean")
     if "star" in grid.values("topology"):
@@ -421,99 +419,6 @@ def _cell_text(grid: Grid, row: Row, skew: str, text: CellText) -> str:
     if doubtful:
         shown += f" {worst_state(doubtful).lower()}"
     return shown
-
-
-def _sampling_notes(grid: Grid) -> list[str]:
-    return sampling_notes(run.worker_counts for run in grid.runs) if grid.has_accuracy else []
-
-
-def _notes(sweep: SweepResults, grid: Grid) -> list[str]:
-    """Returns the notes of the main table: how it was measured, what its marks mean, and what went wrong."""
-    notes = _sampling_notes(grid) + _method_notes(grid) + _chosen_notes(grid) + _mark_notes(grid)
-    notes += _warning_notes(grid)
-    for case in grid.cases:
-        if case.state not in ("PASSED", "MISSING", "RUNNING", "OUTDATED"):
-            reason = f" ({case.reason})" if case.reason else ""
-            notes.append(f"{state_text(case.state)}: {case.name}{reason}")
-    notes += stored.notes(grid.cases) + user_code.report_notes(grid.cases) + user_code.unchecked_notes(grid.cases)
-    return notes + sweep.notes
-
-
-def _warning_notes(grid: Grid) -> list[str]:
-    """Returns each warning once. It names its first runs, unless all runs have it."""
-    notes = []
-    for warning in driver_warnings(grid.runs):
-        names = [run.name for run in grid.runs if run.environment.get("warning") == warning]
-        where = first_few(names)
-        notes.append(f"WARNING: {warning}" if len(names) == len(grid.runs) else f"WARNING: {warning} (in {where})")
-    return notes
-
-
-def _method_notes(grid: Grid) -> list[str]:
-    runs = [run for cell in grid.cells for run in cell.finished]
-    if not runs:
-        return []
-    part = "the whole" if all(run.rows["full"][-1] for run in runs) else "a subset of the"
-    data = "held-out part of the training set" if set(grid.values("holdout")) - {"0"} else "test set"
-    sizes = sorted({int(run.rows["evaluated_samples"][-1]) for run in runs})
-    notes = [f"the last evaluation, on {part} {data} ({', '.join(map(str, sizes))} samples)"]
-
-    samples = [int(run.rows["samples"][-1]) for run in runs]
-    if max(samples) > 1.1 * min(samples):
-        notes.append(f"cases trained on different numbers of samples, from {min(samples):,} to {max(samples):,}")
-
-    seeds = count_range(len(cell.finished) for cell in grid.cells if cell.finished)
-    if seeds == "1":
-        notes.append("one seed")
-    elif grid.has_accuracy:
-        notes.append(f"± is the sample standard deviation over {seeds} seeds")
-    else:
-        notes.append(f"mean over {seeds} seeds")
-
-    rates = grid.values("lr")
-    if len(rates) > 1:
-        notes.append(f"cases have their own learning rates, from {rates[0]} to {rates[-1]}")
-    return notes
-
-
-def _chosen_notes(grid: Grid) -> list[str]:
-    """Names the values of the options that the rows do not show, and which cases have them."""
-    parts = []
-    for option in grid.chosen:
-        for value in sorted(set(grid.values(option)) - {CHOSEN_BY_CASE[option]}):
-            cases = [case for case in grid.cases if case.options.get(option) == value]
-            parts.append(f"{option} {value} ({_shared_text(grid, cases)})")
-    return [f"some cases have {', '.join(parts)}"] if parts else []
-
-
-def _shared_text(grid: Grid, cases: list[Outcome]) -> str:
-    """Describes some of a grid's cases by the values that set them apart."""
-    parts, matching = [], grid.cases
-    for option in ("algorithm", "topology", "skew", user_code.OPTION):
-        values = sorted({case.options.get(option, "") for case in cases})
-        narrowed = [case for case in matching if case.options.get(option, "") in values]
-        if len(narrowed) < len(matching) and "" not in values:
-            parts.append(first_few(list(map(methods.name, values)) if option == "algorithm" else values))
-            matching = narrowed
-    return "; ".join(parts) or f"{len(cases)} of {len(grid.cases)}"
-
-
-def _mark_notes(grid: Grid) -> list[str]:
-    notes = []
-    if any(cell.is_in_progress for cell in grid.cells):
-        notes.append(UNFINISHED)
-    notes += grid.seed_notes()
-    if len(grid.cells) < len(grid.rows) * len(grid.skews):
-        notes.append(f"a dot ({NO_CASE}) means that there is no such case")
-    return notes + _outdated_notes(grid)
-
-
-def _outdated_notes(grid: Grid) -> list[str]:
-    if not any(case.outdated for case in grid.cases):
-        return []
-    command = "skewbench sweep run FILE --again outdated"
-    edits = user_code.edits_text(grid.cases)
-    return [f"{OUTDATED_MARK} outdated: made by different code{edits}; `{command}` repeats them"]
 
 
 def _mean_accuracy(grid: Grid, row: Row, skew: str) -> float:
