@@ -199,6 +199,20 @@ def test_cases_in_parallel_have_their_own_cores_and_the_bits_of_local_runs(folde
     assert bits(folder / "submitted") == bits(folder / "local")
 
 
+def test_one_rank_needs_no_launcher_in_a_job_or_in_a_task_of_srun(folder):
+    write_file(folder / "sweep.toml", "ranks = 1\n" + SWEEP.replace("400", "4").replace("2, 3, 4, 5", "2"))
+    write_file(folder / "cluster.toml", 'time = "10:00"\nranks-per-node = 2\n')
+    with LocalSlurm(folder, nodes=1) as cluster:
+        skewbench(cluster, "sweep", "submit", "sweep.toml", "--cluster", "cluster.toml")
+        cluster.wait("an empty queue", lambda: not queue(cluster))
+        (folder / "local").mkdir()
+        run = [sys.executable, "-m", "skewbench", "sweep", "run", folder / "sweep.toml"]
+        output = cluster.ask("srun", "--mpi=pmi2", f"--chdir={folder}/local", *run)
+    assert len(bits(folder / "local")) == 2, output
+    assert bits(folder / "submitted") == bits(folder / "local")
+    assert not any("mpirun" in log.read_text() for log in folder.glob("*/results/runs/small/*.log"))
+
+
 def test_cases_of_one_job_end_fail_and_stop_independently(folder):
     work = Workspace(folder)
     work.write('ranks = 1\n[[grid]]\nskew = ["iid", "fail", "hang"]\n')
