@@ -143,8 +143,9 @@ def tour(directed: bool, out: Path, workers: int, network: str, model: str, comp
 
 @command.command("stl-fw")
 @click.option("--degree", type=click.IntRange(min=1), required=True, metavar="K", help="Maximum in-degree.")
-@click.option("--skew", required=True, help="This and the next five options are those of `skewbench train`.")
+@click.option("--skew", required=True, help="This and the next six options are those of `skewbench train`.")
 @click.option("--shard-order", metavar="ORDER")
+@click.option("--class-split", metavar="METHOD")
 @click.option("--dataset")
 @click.option("--data", metavar="FOLDER")
 @click.option("--seed", metavar="N")
