@@ -47,7 +47,8 @@ def _upright_rgb(image: Image.Image) -> tuple[Image.Image, list[str]]:
     transposition = None
     with contextlib.suppress(Exception):  # damaged metadata does not harm the pixels
         transposition = UPRIGHT.get(image.getexif().get(ExifTags.Base.Orientation, 1))
-    if image.mode in ("RGBA", "LA", "PA") or "transparency" in image.info:
+    has_alpha = image.mode in ("RGBA", "LA", "PA") or getattr(image.palette, "mode", "") == "RGBA"
+    if has_alpha or "transparency" in image.info:
         changes.append("read without their transparency")
     if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
         raise ValueError("signed, 32-bit and floating-point pixels have no standard range")

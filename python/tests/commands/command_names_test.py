@@ -30,7 +30,10 @@ def test_commands_options_and_choices_work_in_any_letter_case():
     ],
 )
 def test_only_a_near_name_is_a_hint(line, ending):
-    assert skewbench(line).endswith(f"{ending}\n")
+    def words(text):  # versions of click differ in their punctuation
+        return text.translate(str.maketrans("", "", "':.")).strip()
+
+    assert words(skewbench(line)).endswith(words(ending))
 
 
 def test_the_table_of_local_accuracy_can_be_printed_alone():
