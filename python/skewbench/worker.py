@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import copy
 import numbers
+import sys
 from dataclasses import dataclass, field
 
 import torch
 from torch import Tensor
 
 from skewbench import Error
-from skewbench.pytorch import contents
+from skewbench.pytorch.lost_updates import lost_update
 from skewbench.pytorch.rank import Connection
+from skewbench.pytorch.step_record import RecordBuffer, StepRecord, checksum
 
 MEAN_CODECS = ("none", "bf16", "int8")  # in the order of Yield::Kind in python_algorithm.cc
 
@@ -29,6 +30,7 @@ class Run:
     logs: tuple[str, ...] = ()
     tensors: dict[str, tuple[int, int, int]] = field(default_factory=dict)  # offset, rows and columns
     records: dict[int, StepRecord] = field(default_factory=dict)  # of the current step, by worker
+    buffer: RecordBuffer = field(default_factory=RecordBuffer)
     step: int = 0
     lr: float = 0.0
 
@@ -72,12 +74,13 @@ class Worker:
     _logged: Tensor
     _state: dict[str, Tensor]
     _calls: set[str]
+    _vector: Tensor  # `_model` and `statistics`
     _model: Tensor  # the rank's memory, of which `x` is a copy during a step
     _unchanged: dict[str, float]  # the states that still have their constant initial value
 
     def __init__(self, run: Run, number: int, samples: int, vector: Tensor, logged: Tensor) -> None:
         parameters = len(run.argument)
-        vars(self).update(id=number, samples=samples, statistics=vector[parameters:], senders=())
+        vars(self).update(id=number, samples=samples, statistics=vector[parameters:], senders=(), _vector=vector)
         vars(self).update(_run=run, _logged=logged, _state={}, _calls=set(), _model=vector[:parameters], _unchanged={})
 
     def __setattr__(self, name: str, value: Tensor) -> None:
@@ -152,10 +155,18 @@ class Worker:
 
         The first call with a name declares it, as a copy of `initial`, or as zeros like `x`. A plain number gets the
         type of `x`.
+
+        Raises:
+            Error: if the calling function only updates a copy, as in `m = 0.9 * m + g`.
         """
         if not isinstance(name, str):
             raise Error(f"w.state() needs a name, not {describe_value(name)}")
         if name not in self._state:
+            update = (
+                lost_update(sys._getframe(1).f_code, name) if initial is None or type(initial) in (int, float) else ""
+            )
+            if update:
+                raise Error(f"`{update}` does not change w.state({name!r}); update it in place, as with copy_()")
             if initial is None:
                 initial = torch.zeros_like(self._model)
             elif type(initial) in (int, float):  # an integer tensor would truncate what is copied into it
@@ -236,50 +247,57 @@ class Worker:
             record.checksums.append(self._request_checksum(request))
         self._run.rank.ask(request, self.id)
         if record:
-            record.replies.append((self._run.result.clone(), self.statistics.clone()))
+            store = self._run.buffer.store
+            record.replies.append((store(self._run.result), store(self.statistics) if self._has_statistics() else None))
         return self._run.result.clone()
 
+    def _has_statistics(self) -> bool:
+        return self.statistics.numel() > 0
+
     def _request_checksum(self, request: str) -> int:
-        point = None if request == "gradient" else self._model
-        argument = None if request == "local_step" else self._run.argument
-        return contents.checksum((point, argument))
+        point = [] if request == "gradient" else [self._model]
+        argument = [] if request == "local_step" else [self._run.argument]
+        return checksum(point + argument) + (request == "gradient")
 
     def _output_checksum(self, message: list[Tensor] | None) -> int:
         """Covers a message, or the worker's state at the end of a step. It omits logs, which may hold wall times."""
-        tensors = message or [self._model, self.statistics, *self._state.values()]
-        return contents.checksum([tensor.detach() for tensor in tensors])
+        return checksum(message or [self._model, self.statistics, *self._state.values()])
 
-
-class StepRecord:
-    """The inputs of one worker's step, with which the replica can repeat it, and the checksums of its outputs."""
-
-    def __init__(self, worker: Worker) -> None:
-        self.id, self.samples, self.step, self.lr = worker.id, worker.samples, worker.step, worker.lr
-        self.vector = torch.cat([worker._model, worker.statistics])
-        self.state = {}
-        for name, tensor in worker._state.items():
-            self.state[name] = copy.deepcopy(tensor if tensor.is_leaf else tensor.detach())
-        self.inboxes: list[tuple[tuple[int, ...], object]] = []  # the senders and the received value of each round
-        self.replies: list[tuple[Tensor, Tensor]] = []  # the rank's result and the statistics after each request
-        self.checksums: list[int] = []  # of each request, each message and the final state
+    def _start_record(self) -> StepRecord:
+        store = self._run.buffer.store
+        state = {name: store(tensor) for name, tensor in self._state.items()}
+        return StepRecord(self.id, self.samples, self.step, self.lr, store(self._vector), state)
 
 
 class ReplayWorker(Worker):
     """A worker in the replica. It takes gradients from a record, and appends its requests to `checksums`."""
 
-    _replies: list[tuple[Tensor, Tensor]]
+    _record: StepRecord
     _checksums: list[int]
 
     def __init__(self, run: Run, record: StepRecord, checksums: list[int]) -> None:
-        super().__init__(run, record.id, record.samples, record.vector, torch.zeros(len(run.logs), dtype=torch.float64))
-        vars(self).update(_state=record.state, _replies=record.replies, _checksums=checksums)
+        logged = torch.empty(len(run.logs), dtype=torch.float64)
+        super().__init__(run, record.id, record.samples, run.buffer.load(record.vector), logged)
+        vars(self).update(_record=record, _checksums=checksums)
+        for name, stored in record.state.items():
+            state = run.buffer.load(stored)
+            self._state[name] = state.clone() if stored.dtype else state  # a view could not be resized
+
+    def _begin_step(self) -> None:
+        vars(self)["x"] = self._model.detach()  # no rank reads `_model`, so it needs no copy
+
+    def _store_model(self) -> None:
+        _require_like(self._model, self.x, "w.x")
+        vars(self)["_model"] = self.x.detach().to(self._model.dtype)
 
     def _request(self, request: str) -> Tensor:
         self._checksums.append(self._request_checksum(request))
-        if not self._replies:  # an additional request, so the checksums already differ
+        if not self._record.replies:  # an additional request, so the checksums already differ
             return torch.zeros_like(self._model)
-        result, self.statistics = self._replies.pop(0)
-        return result
+        result, statistics = self._record.replies.pop(0)
+        if statistics:
+            self.statistics.copy_(self._run.buffer.load(statistics))
+        return self._run.buffer.load(result)
 
 
 def _require_like(model: Tensor, value: object, what: str) -> None:

@@ -35,9 +35,9 @@ const OptionGroup kExecution = {
       "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with "
       "--task."},
      {"reorder-ranks", "on", "Put neighbouring workers on the same host: on | off. Results do not depend on it."},
-     {"replica-check", "sample",
-      "Steps of a Python algorithm or task that are repeated to detect hidden state: sample | all. Results do not "
-      "depend on it."},
+     {"replica-check", "auto",
+      "What Python code repeats to detect hidden state: auto (every step of an algorithm, every forward pass of a "
+      "task) | all (also every gradient of a task) | sample (a few steps). Results do not depend on it."},
      {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
      {"cuda-streams", fmt::format("{}", kCudaStreams),
       "CUDA streams for a rank's workers; fewer if memory is low. Results do not depend on it."},
@@ -283,8 +283,8 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   const std::vector<std::string> saved = {"none", "average", "all"};
   if (std::ranges::count(saved, line.save_model) == 0) fail_unknown("--save-model", line.save_model, saved);
   line.replica_check = in_lower_case(given["replica-check"]);
-  REQUIRE(line.replica_check == "sample" || line.replica_check == "all",
-          "--replica-check must be sample or all, not {}", line.replica_check);
+  REQUIRE(line.replica_check == "auto" || line.replica_check == "sample" || line.replica_check == "all",
+          "--replica-check must be auto, sample or all, not {}", line.replica_check);
   line.preflight = given["preflight"] != "false";
   line.comm_trace = given["comm-trace"] != "false";
   line.timeout = parse_number(given["timeout"], "--timeout");

@@ -63,7 +63,7 @@ struct Settings {
   std::vector<std::string> choices{};  ///< log messages about options that the driver has set
   std::string warning{};               ///< why the method is unsound or not reproducible; usually empty
 
-  std::string replica_check = "sample";  ///< or all; not part of the case
+  std::string replica_check = "auto";  ///< or sample or all; not part of the case
 };
 
 /// Returns the `config` group of a result: every option, and `task` if there is one.

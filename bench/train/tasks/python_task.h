@@ -28,7 +28,8 @@ class PythonTask : public Task<float> {
   PythonProcess& process() { return python_; }
   /// Checksums of the layout and of what Python holds outside the vector.
   const std::string& digits() const { return fingerprint_; }
-  uint64_t initial_checksum() const { return initial_checksum_; }  ///< valid after initial_parameters()
+  std::string samples_checksum() const { return call("samples").str(); }  ///< of the data alone, without the model
+  uint64_t initial_checksum() const { return initial_checksum_; }         ///< valid after initial_parameters()
 
   /// Log messages about what the task's numbers mean, or why one is missing. An evaluation can add one.
   std::vector<std::string> notes() const;

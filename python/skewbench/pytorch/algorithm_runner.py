@@ -24,12 +24,15 @@ from torch import Tensor
 from skewbench import Error
 from skewbench.pytorch.rank import bytes_at, tensor_at
 from skewbench.pytorch.replica import Replica
-from skewbench.worker import MEAN_CODECS, Mean, ReplayWorker, Run, StepRecord, Worker, describe_value
+from skewbench.pytorch.step_record import StepRecord, Stored
+from skewbench.worker import MEAN_CODECS, Mean, ReplayWorker, Run, Worker, describe_value
 
 END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)  # a mean adds the index of its codec
+REPLICAS = 4  # that share the steps; --replica-check sample has one
+MAX_DEFERRED_STEPS = 61  # a prime, unlike the usual periods of algorithms
+MAX_DEFERRED_BYTES = 32 << 20
 EARLY_STEPS = 64  # after a start or restart
 EARLY_SAMPLE_RATE, LATE_SAMPLE_RATE = 3 / 4, 1 / 16  # fractions of the steps in which one worker is repeated
-MAX_DEFERRED_STEPS = 7  # a prime, unlike the usual periods of algorithms
 WORD = 8  # bytes; a checkpoint stores words
 
 Step = Generator[object, object, None]  # one worker's step: it yields messages, and receives the answers
@@ -70,9 +73,9 @@ class Message:
         for view, tensor in zip(self._views(memory), self.tensors):
             view.copy_(tensor.detach())
 
-    def read(self, address: str) -> Tensor | tuple[Tensor, ...]:
+    def read(self, memory: Tensor) -> Tensor | tuple[Tensor, ...]:
         """Returns another worker's message of this form. It is a copy, which the receiver may change or keep."""
-        copies = tuple(view.clone() for view in self._views(bytes_at(address, self.bytes)))
+        copies = tuple(view.clone() for view in self._views(memory))
         return copies if self.is_tuple else copies[0]
 
     def _views(self, memory: Tensor) -> list[Tensor]:
@@ -89,55 +92,57 @@ class Message:
 class ReplicaCheck:
     """Selects the steps to repeat, and compares the results.
 
-    `replica` repeats a sample of the steps. With --replica-check all, `full_replica` also repeats every step, in
-    another order. It cannot replace the first: by seeing all steps, it may build up the same hidden state.
-    Steps that communicate are counted separately, because they may be rare.
+    Each worker's step goes to one of the replicas at random, so that none can build up the same hidden state. A
+    replica takes its steps and workers in reverse order. With `is_sampling`, only some steps of one worker are
+    repeated. Steps that communicate are then counted separately, because they may be rare.
     """
 
-    def __init__(self, run: Run, replica: Replica, full_replica: Replica | None = None) -> None:
-        self._run, self._replica, self._full_replica = run, replica, full_replica
-        # Both are indexed by whether a step has communicated.
-        self._step_counts = {False: 0, True: 0}
-        self._deferred: dict[bool, list[StepRecord]] = {False: [], True: []}
+    def __init__(self, run: Run, replicas: list[Replica], is_sampling: bool) -> None:
+        self._run, self._replicas, self._is_sampling = run, replicas, is_sampling
+        self._step_counts = {False: 0, True: 0}  # by whether a step has communicated
+        self._deferred: list[StepRecord] = []
+        self._deferred_steps = 0
 
     def begin_step(self, workers: list[Worker]) -> None:
         """Starts recording the workers whose step may be repeated."""
-        self._sampled_worker = random.Random(f"step {self._run.step}").choice(workers)
-        if self._full_replica:
-            self._run.records = {worker.id: StepRecord(worker) for worker in workers}
-        elif any(map(_is_sampled, self._step_counts.values())):
-            self._run.records = {self._sampled_worker.id: StepRecord(self._sampled_worker)}
+        if self._is_sampling:
+            is_candidate = any(map(_is_sampled, self._step_counts.values()))
+            workers = [random.Random(f"step {self._run.step}").choice(workers)] if is_candidate else []
+        self._run.records = {worker.id: worker._start_record() for worker in workers}
 
     def end_step(self, has_communicated: bool) -> None:
-        """Repeats the recorded steps. The full replica takes the workers in reverse order, and defers the first."""
+        """Queues the recorded steps, and repeats them once there are enough."""
         records, self._run.records = self._run.records, {}
-        if _is_sampled(self._step_counts[has_communicated]):
-            self._repeat_in_reverse(self._replica, [records[self._sampled_worker.id]])
+        if not self._is_sampling or _is_sampled(self._step_counts[has_communicated]):
+            self._deferred += records.values()
         self._step_counts[has_communicated] += 1
-        if self._full_replica:
-            first, *others = records.values()
-            self._repeat_in_reverse(self._full_replica, others)
-            deferred = self._deferred[has_communicated]
-            deferred.append(first)
-            if len(deferred) == MAX_DEFERRED_STEPS:
-                self._repeat_in_reverse(self._full_replica, deferred)
+        self._deferred_steps += 1
+        if self._deferred_steps >= MAX_DEFERRED_STEPS or self._run.buffer.used >= MAX_DEFERRED_BYTES:
+            self.flush()
 
     def flush(self) -> None:
-        """Repeats the deferred steps."""
-        if self._full_replica:
-            for records in self._deferred.values():
-                self._repeat_in_reverse(self._full_replica, records)
+        """Repeats the deferred steps. Raises Error for the first one that differs."""
+        shares: dict[Replica, list[StepRecord]] = {}
+        while self._deferred:
+            record = self._deferred.pop()
+            replica = self._replicas[_hash(f"{record.id} {record.step}") % len(self._replicas)]
+            shares.setdefault(replica, []).append(record)
+        different = []
+        for replica, records in shares.items():
+            results = replica.call_each("repeat", [(record, self._run.tensors) for record in records])
+            different += [(one.step, one.id) for one, result in zip(records, results) if result != one.checksums]
+        self._run.buffer.used = self._deferred_steps = 0
+        if different:
+            step, number = min(different)
+            raise Error(
+                f"step {step} of worker {number} gives a different result in the replica process, so "
+                "the algorithm depends on hidden state, such as a global variable, a file or its own random "
+                "generator; keep state in w.state(), and draw from w.generator"
+            )
 
-    def _repeat_in_reverse(self, replica: Replica, records: list[StepRecord]) -> None:
-        """Empties the list. Raises Error at the first mismatch."""
-        while records:
-            record = records.pop()
-            if replica.call("repeat", record, self._run.tensors) != record.checksums:
-                raise Error(
-                    f"step {record.step} of worker {record.id} gives a different result in the replica process, so "
-                    "the algorithm depends on hidden state, such as a global variable, a file or its own random "
-                    "generator; keep state in w.state(), and draw from w.generator"
-                )
+
+def _hash(key: str) -> int:
+    return int.from_bytes(hashlib.blake2b(key.encode(), digest_size=8).digest(), "little")
 
 
 def _is_sampled(earlier_steps: int) -> bool:
@@ -244,7 +249,17 @@ class AlgorithmRunner:
         checksums: list[int] = []
         worker = ReplayWorker(self._run, record, checksums)
         generator = _as_generator(self._function, worker)
+        message: Message | None = None
+
+        def read(stored):
+            assert message
+            return message.read(self._run.buffer.load(stored))
+
         for round_index, (senders, inbox) in enumerate(record.inboxes):
+            if isinstance(inbox, Stored):
+                inbox = read(inbox)
+            elif isinstance(inbox, list):
+                inbox = [(weight, read(stored)) for weight, stored in inbox]
             self._seed(worker.id, round_index)
             vars(worker)["senders"] = senders
             message = self._resume(generator, inbox)
@@ -256,10 +271,19 @@ class AlgorithmRunner:
     def _advance(self, inbox: Callable[[int, Callable], object]) -> list[int]:
         """Resumes each worker with inbox(worker, read), where read(address) copies a message."""
 
-        def read(address):
-            return next(iter(self._messages.values())).read(address)  # all have the same shapes and types
+        forms = list(self._messages.values())  # all have the same shapes and types
 
-        read_for_record = functools.cache(read)  # the records of a message's receivers share one copy
+        @functools.cache
+        def memory(address):
+            return bytes_at(address, forms[0].bytes)
+
+        def read(address):
+            return forms[0].read(memory(address))
+
+        @functools.cache  # the records of a message's receivers share one copy
+        def store(address):
+            return self._run.buffer.store(memory(address))
+
         reply = []
         messages = {}
         for number, generator in self._generators.items():
@@ -268,7 +292,7 @@ class AlgorithmRunner:
             record = self._run.records.get(number)
             if record:
                 worker = self._workers[number]
-                record.inboxes.append((worker.senders, inbox(number, read_for_record)))
+                record.inboxes.append((worker.senders, inbox(number, store)))
                 record.checksums.append(worker._output_checksum(message.tensors if message else None))
             if message is None:
                 reply += [END_OF_STEP, 0, 0, 1]
@@ -295,8 +319,7 @@ class AlgorithmRunner:
 
     def _seed(self, number: int, round_index: int) -> None:
         """Seeds the global generators, which the workers share, for one worker and round."""
-        key = f"{self._run.seed} {number} {self._run.step} {round_index}".encode()
-        seed = int.from_bytes(hashlib.blake2b(key, digest_size=8).digest(), "little")
+        seed = _hash(f"{self._run.seed} {number} {self._run.step} {round_index}")
         torch.default_generator.manual_seed(seed)
         random.seed(seed)
         if "numpy.random" in sys.modules:

@@ -58,13 +58,13 @@ class Replica:
 
     def call(self, method: str, *arguments: object) -> Any:
         """Returns server.method(*arguments). Raises Error if that raises an exception, or if the replica has died."""
-        import torch
+        return self.call_each(method, [arguments])[0]
 
-        request = io.BytesIO()
-        torch.save((method, arguments), request)  # plain pickle cannot load float8 or uint16 tensors
+    def call_each(self, method: str, argument_lists: list[tuple]) -> list:
+        """Like several calls of call(), in one message."""
         try:
-            self._pipe.send_bytes(request.getbuffer())
-            result, failure = self._pipe.recv()
+            self._pipe.send((method, argument_lists))
+            results, failure = self._pipe.recv()
         except (EOFError, OSError):
             code = self.close()
             cause = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
@@ -74,7 +74,7 @@ class Replica:
                 f"only the replica process raised {failure}; keep all state in w.state() or the model's state_dict(), "
                 "and put side effects under `if not skewbench.is_replica:`"
             )
-        return result
+        return results
 
     def close(self) -> int:
         """Kills the replica, and returns its exit code. The user's exit handlers do not run there."""
@@ -86,20 +86,20 @@ class Replica:
 
 
 def _serve(server: object, pipe: Connection) -> None:
-    import torch
-
     while True:
-        request = pipe.recv_bytes()
+        method, argument_lists = pipe.recv()
         try:
-            method, arguments = torch.load(io.BytesIO(request), weights_only=False)
-            reply = getattr(server, method)(*arguments), ""
+            results = []
+            for arguments in argument_lists:
+                results.append(getattr(server, method)(*arguments))
+                while _rewritten:
+                    os.close(_rewritten.popitem()[1])
+            reply: tuple[list | None, str] = results, ""
         except BaseException as error:  # includes a sys.exit() in the user's code
             frame = traceback.extract_tb(error.__traceback__)[-1]
             message = str(error).strip().partition("\n")[0]
             reply = None, f"{type(error).__name__} at {frame.filename}:{frame.lineno} ({message})"
         pipe.send(reply)
-        while _rewritten:
-            os.close(_rewritten.popitem()[1])
 
 
 def _disable_console() -> None:

@@ -1,7 +1,7 @@
 """Serves a user's task or algorithm to one rank of the driver, which starts one of these:
 
-    python -m skewbench.pytorch.serve task FILE ARGUMENTS FOLDER sample|all
-    python -m skewbench.pytorch.serve algorithm FILE ARGUMENTS sample|all
+    python -m skewbench.pytorch.serve task FILE ARGUMENTS FOLDER auto|sample|all
+    python -m skewbench.pytorch.serve algorithm FILE ARGUMENTS auto|sample|all
 
 README.md lists the requests. The first one imports PyTorch, so that the rank can report a failure.
 """
@@ -30,6 +30,7 @@ from urllib.parse import quote
 
 import skewbench
 from skewbench import Error, paths, user_sources
+from skewbench.pytorch import assignments
 from skewbench.pytorch.rank import Connection, tensor_at
 from skewbench.pytorch.replica import Replica, protect_files
 from skewbench.pytorch.user_file import load_function, parse_arguments
@@ -84,7 +85,7 @@ class TaskServer:
     """Has one method for each request. It takes the request's words and returns those of the reply."""
 
     def __init__(self, rank: Connection, file: str, arguments: str, folder: str, replica_check: str) -> None:
-        self._check_all = replica_check == "all"
+        self._replica_check = replica_check
         self._rank = rank
         self._file = file
         self._arguments = parse_arguments(arguments)
@@ -94,6 +95,7 @@ class TaskServer:
         self._model_writer: Writer | None = None
         self._task_checksums: dict[str, str] = {}  # of TASK and COMMON_TASK
         self._modules = user_sources.ImportedModules("task", file)
+        self.assignments = assignments.Check("task", file)
 
     def answer(self, request: str, *words: str) -> Sequence:
         """Handles a request, and waits for the device. The rank may then use the vectors on its own stream."""
@@ -157,7 +159,10 @@ class TaskServer:
 
         self._rank.use_in_this_process()
         self._data = Data(self._rank, self._seed, self._folder)
-        task = load_function(self._file, "task", self._arguments)(self._data, **self._arguments)
+        function = load_function(self._file, "task", self._arguments)
+        if not skewbench.is_replica:
+            self.assignments.update()  # before the task can change a variable
+        task = function(self._data, **self._arguments)
         modules_checksum = task_checksum.modules_checksum(task) if isinstance(task, TorchTask) else 0
         if self._initial_model and isinstance(task, TorchTask):
             from skewbench.pytorch import saved_model
@@ -179,9 +184,10 @@ class TaskServer:
         from skewbench.pytorch.tasks.task_runner import TaskRunner
 
         task, modules_checksum = self._make_task(seed, threads, device, precision)
-        self._runner = TaskRunner(task, device, reference, self._check_all)
+        self._runner = TaskRunner(task, device, reference, self._replica_check)
         seed_generators(self._seed)
         samples_checksum = task_checksum.samples_checksum(task, self._runner.samples_repeat)
+        self._samples_checksum = samples_checksum
         self._fingerprint = self._runner.fingerprint()  # the ranks compare it, as they do the initial parameters
         if self._runner.samples_repeat:
             self._fingerprint += f"{samples_checksum:08x}"
@@ -190,6 +196,9 @@ class TaskServer:
         self._train_count = len(task.train)
         results_checksum = task_checksum.results_checksum(self._runner.first_results)
         return f"{modules_checksum ^ samples_checksum ^ results_checksum:08x}"
+
+    def _samples(self):
+        return [f"{self._samples_checksum:08x}"]
 
     def _metrics(self):
         return [int(self._runner.evaluations_add_up), *self._runner.metric_names]
@@ -267,11 +276,12 @@ class AlgorithmServer:
     """Loads the algorithm, and leaves all further requests to an AlgorithmRunner."""
 
     def __init__(self, rank: Connection, file: str, arguments: str, replica_check: str) -> None:
-        self._check_all = replica_check == "all"
+        self._is_sampling = replica_check == "sample"
         self._rank = rank
         self._file = file
         self._arguments = parse_arguments(arguments)
         self._modules = user_sources.ImportedModules("algorithm", file)
+        self.assignments = assignments.Check("algorithm", file)
 
     def answer(self, request: str, *words: str) -> Sequence:
         """Handles a request, and returns the words of the reply."""
@@ -290,13 +300,13 @@ class AlgorithmServer:
 
     def _load(self, seed, threads, workers, bits, parameters, size, argument, result):
         torch = configure_pytorch(int(threads), "cpu", "fp32")
-        from skewbench.pytorch.algorithm_runner import ReplicaCheck
+        from skewbench.pytorch.algorithm_runner import REPLICAS, ReplicaCheck
         from skewbench.worker import Run
 
         argument, result = (tensor_at(address, int(parameters), f"float{bits}") for address in (argument, result))
         self._run = Run(self._rank, int(seed), int(workers), int(size), argument, result)
-        replicas = [Replica(self) for _ in range(2 if self._check_all else 1)]
-        self._check = ReplicaCheck(self._run, *replicas)
+        replicas = [Replica(self) for _ in range(1 if self._is_sampling else REPLICAS)]
+        self._check = ReplicaCheck(self._run, replicas, self._is_sampling)
         replica_error = None
         try:
             for replica in replicas:  # first, as the user's file may truncate its logs
@@ -382,6 +392,7 @@ def main(kind: str, file: str, *more: str) -> None:
                 reply = "done", *(source.word() for source in sources)
             else:
                 reply = "done", *server.answer(*request)
+            server.assignments.update()
         except BaseException as error:  # includes a sys.exit() in the user's code
             reply = "error", describe(error, file)
         rank.send(*reply)

@@ -81,7 +81,8 @@ def idle_and_forgetful(w):
     """Only worker 0 computes a gradient, in every second step. Its momentum is lost."""
     momentum = w.state("momentum")
     if w.id == 0 and w.step % 2 == 0:
-        momentum = 0.9 * momentum + w.gradient()
+        updated = 0.9 * momentum + w.gradient()
+        w.log("length", len(updated))
     yield momentum
 
 

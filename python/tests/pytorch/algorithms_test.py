@@ -2,6 +2,7 @@
 
 import contextlib
 import gzip
+import linecache
 import re
 import sys
 import zlib
@@ -12,7 +13,7 @@ import pytest
 import torch
 
 from skewbench import Error
-from skewbench.pytorch import algorithm_runner, replica
+from skewbench.pytorch import algorithm_runner, replica, step_record
 from skewbench.report import methods
 from skewbench.results import results_file
 from skewbench.sweep import sweep_file
@@ -119,7 +120,7 @@ class Errors(TrainTest):
 
     def test_hidden_state_in_a_deferred_step_is_found_before_the_result_is_written(self):
         errors = self.errors_on_two_ranks("hidden_residual", **{"replica-check": "all", "epochs": "3steps"})
-        self.assertIn("step 2 of worker 0 gives a different result", errors)
+        self.assertRegex(errors, "step [01] of worker 0 gives a different result")
         self.assertFalse((self.out / "x.h5").exists())
 
     def test_what_it_cannot_honour(self):
@@ -130,7 +131,7 @@ class Errors(TrainTest):
             ("running-stats", "mixed", "yield w.statistics"),
             ("eval-point", "before_mixing", "keeps no model"),
             ("all-reduce", "library", "--all-reduce library"),
-            ("replica-check", "none", "must be sample or all"),
+            ("replica-check", "none", "sample or all"),
             ("device", "cuda", "on the host only"),
             ("algorithm", "absent.py", "absent.py is missing"),
             ("algorithm", f"{FILE}@00000000", "does not match"),
@@ -159,7 +160,9 @@ class SourceServer:
 
     def build(self, check=None):
         module = {"__name__": "mine"}
-        exec(self.source, module)
+        file = f"cell-{hash(self.source)}"
+        linecache.cache[file] = (0, None, self.source.splitlines(True), file)
+        exec(compile(self.source, file, "exec"), module)
         self.runner = algorithm_runner.AlgorithmRunner(module["algorithm"], {}, self.run, check)
         self.repeat = self.runner.repeat
         if check is None:
@@ -171,11 +174,11 @@ def take_steps(source, steps=1, workers=1, check_all=True):
     """Runs the source's algorithm(w) in this process and a replica. The workers have no neighbours."""
     server = SourceServer(source, workers)
     with contextlib.ExitStack() as stack:
-        replicas = [replica.Replica(server) for _ in range(2 if check_all else 1)]
+        replicas = [replica.Replica(server) for _ in range(algorithm_runner.REPLICAS if check_all else 1)]
         for process in replicas:
             stack.callback(process.close)
             process.call("build")
-        check = algorithm_runner.ReplicaCheck(server.run, *replicas)
+        check = algorithm_runner.ReplicaCheck(server.run, replicas, is_sampling=not check_all)
         server.build(check)
         runner = server.runner
         for number in range(workers):
@@ -207,6 +210,14 @@ def test_a_state_that_starts_as_an_integer_holds_fractions():
     assert worker._model.tolist() == [0.5] * 16
 
 
+@pytest.mark.parametrize(
+    "body",
+    ["m = m + 1; w.state('m').copy_(m)", "old = m; m = m + 1; old.copy_(m)", "m = 2 * m.add_(1)", "m = m[:]; m += 1"],
+)
+def test_a_state_may_be_updated_through_another_name(body):
+    assert take_steps(f"def algorithm(w): m = w.state('m'); {body}", 2)._workers[0]._state["m"].tolist() == [2] * 16
+
+
 def test_only_states_that_no_step_writes_count_as_unchanged():
     body = "w.state('lost', 1.0); w.state('reset').zero_(); w.state('raw').data += 1; w.state('mask', torch.rand(3))"
     assert take_steps(f"def algorithm(w): {body}").unchanged("0") == ["w.state('lost')"]
@@ -220,6 +231,7 @@ def test_only_states_that_no_step_writes_count_as_unchanged():
         ("w.local_step(0.5)", "not a value of type float"),
         ("w.local_step(), w.local_step()", "a step has one batch"),
         ("w.gradient(), w.gradient()", "a step has one batch"),
+        ("a, m = 1, w.state('m'); m = 0.9 * m + w.x", r"`m = 0.9 \* m \+ w.x` does not change w.state\('m'\)"),
         ("w.momentum = 0", r"w.state\('momentum'\)"),
         ("w.log('norm', 1)", r"algorithm.logs = \['norm'\]"),
         ("return w.local_step()", "assign the model to w.x"),
@@ -299,6 +311,45 @@ def test_checking_all_finds_state_that_matters_in_one_step(installed, line):
 
 
 @pytest.mark.parametrize(
+    "workers, line",
+    [
+        (4, "if w.step % 100 == 99: e[0] = 0.5 * e.get(0, w.x) + 0.5 * w.x; w.x = e[0]"),
+        (4, "if w.step % 100 == 99: e[w.id] = e.get(w.id, 0) + 1; w.x += e[w.id]"),
+        (1, "if w.step % 64 == 63: e[0] = e.get(0, 0) + 1; w.x += e[0]"),
+        (4, "if w.step == 10: e[w.id] = 1\n if w.step == 250: w.x += e.get(w.id, 0)"),
+        (4, "e[w.id] = w.x + w.step\n w.x += (w.step == 277 and w.id == 3) * e.get(2, 0)"),
+    ],
+)
+def test_state_that_matters_rarely_is_an_error(workers, line):
+    with pytest.raises(Error, match=MISMATCH):
+        take_steps(f"e = {{}}\ndef algorithm(w):\n {line}", 300, workers)
+
+
+@pytest.mark.parametrize("dtype", [torch.float32, torch.float64, torch.uint8])
+def test_the_checksum_of_a_long_tensor_sees_every_value_and_their_order(dtype):
+    values = (torch.arange(40_001) % 251).to(dtype)[1:]
+    variants = [values, values.roll(1), values.roll(1024), values.flip(0), -values, values.view(2, -1)]
+    for index in (0, 20_000, -1):
+        variants.append(values.clone())
+        variants[-1][index] += 1
+    assert len({step_record.checksum([tensor]) for tensor in variants}) == len(variants)
+    assert step_record.checksum([values.repeat_interleave(2)[::2]]) == step_record.checksum([values])
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "s = w.state('s', torch.ones(0)); s.resize_(len(s) + 1)[-1] = w.step; w.x += s.sum()",
+        "s = w.state('s', torch.rand(4, 4).T); w.x += s.add_(1).flatten() * s.stride(0)",
+        "s = w.state('s', torch.ones(16).to_sparse()); w.x += s.mul_(2).to_dense()",
+        "s = w.state('s').requires_grad_(); s.sum().backward(); w.x += s.grad",
+    ],
+)
+def test_a_state_of_any_form_is_repeated(line):
+    take_steps(f"def algorithm(w): {line}", 3, 2)
+
+
+@pytest.mark.parametrize(
     "use", ["w.x += v", "w.state('s').add_(v)", "w.gradient(w.x + v)", "yield w.x + v", "if v: w.gradient()"]
 )
 def test_every_output_of_a_step_is_compared(use):
@@ -311,7 +362,7 @@ def test_every_output_of_a_step_is_compared(use):
     [
         ("os.kill(os.getpid(), 9)", "replica process.* was killed by signal 9"),
         ("os._exit(3)", "exited with code 3"),
-        ("{}[0]", "only the replica process raised KeyError at <string>:3"),
+        ("{}[0]", "only the replica process raised KeyError at cell-.*:3"),
     ],
 )
 def test_a_failure_of_the_replica_is_an_error(line, message):

@@ -147,23 +147,23 @@ class SharingTest(TaskTest):
             self.assertEqual(self.assert_trains_like_pytorch(model), ["fc.weight", "fc.bias"])
 
     def test_samples_that_differ_in_the_replica_give_notes_and_no_error(self):
-        worker = Worker(Module(), Samples(random.SystemRandom().random), check_all=True)
+        worker = Worker(Module(), Samples(random.SystemRandom().random), check="all")
         worker.gradient()
         self.assertRegex(" ".join(worker.runner.notes), "the replica's model or samples differ.*number of ranks")
 
     def test_checking_all_batches_changes_no_gradient(self):
         model = nn.Sequential(nn.Dropout(inplace=True), nn.Linear(6, 3), nn.BatchNorm1d(3))
         gradients = []
-        for check_all in (False, True):
+        for check in ("sample", "auto", "all"):
             torch.manual_seed(1)
-            worker = Worker(copy.deepcopy(model), check_all=check_all)
+            worker = Worker(copy.deepcopy(model), check=check)
             gradients.append(torch.empty_like(worker.x))
             worker.runner.gradient(worker.x, (X[:8].clone(), Y[:8]), gradients[-1], (1, 0, 0))
-        self.assertTrue(torch.equal(*gradients))
+        self.assertTrue(torch.equal(*gradients[:2]) and torch.equal(*gradients[1:]))
 
     def test_rounding_noise_is_not_hidden_state(self):
         noise = random.SystemRandom()
-        Worker(after(lambda m, x: 1 + 1e-6 * noise.random()), check_all=True).gradient()
+        Worker(after(lambda m, x: 1 + 1e-6 * noise.random()), check="all").gradient()
 
     def test_hidden_state_is_an_error(self):
         def remember(m, x):
@@ -240,6 +240,26 @@ class SharingTest(TaskTest):
             for _ in range(32):
                 worker.gradient()
 
+    def test_the_default_finds_state_that_matters_in_rare_batches(self):
+        def counter(m, x):
+            m.calls += 1
+            return 1 + (m.calls % 100 == 0)
+
+        def rare_branch(m, x):
+            earlier, m.last = m.last, x.mean() + 2
+            return earlier if len(x) == 8 and m.is_due else None
+
+        worker = Worker(after(counter, calls=0))
+        with self.assertRaisesRegex(Error, "outside state_dict"):
+            for _ in range(100):
+                worker.gradient()
+
+        model = after(rare_branch, last=None, is_due=False)
+        worker = Worker(model)
+        worker.runner.check()
+        model.is_due = True
+        self.assertRaisesRegex(Error, "outside state_dict", worker.gradient)
+
     def test_a_schedule_that_evaluation_would_miss_is_rejected_at_its_first_change(self):
         def halve_late(m, x):
             if m.training:
@@ -247,7 +267,7 @@ class SharingTest(TaskTest):
                 m.heat = 0.5 ** (m.steps // 10)
             return m.heat
 
-        worker = Worker(after(halve_late, steps=torch.tensor(0), heat=1.0), check_all=True)
+        worker = Worker(after(halve_late, steps=torch.tensor(0), heat=1.0), check="all")
         worker.gradient()
         worker.x[worker.ranges["steps"]] = 9
         self.assertRaisesRegex(Error, "outside state_dict", worker.gradient)

@@ -63,9 +63,9 @@ def replica_reference(task):
 class Worker:
     """Stands in for the driver. It leaves a gap after each tensor."""
 
-    def __init__(self, model, data=VECTORS, loss=F.cross_entropy, check_all=False, **options):
+    def __init__(self, model, data=VECTORS, loss=F.cross_entropy, check="auto", **options):
         task = TorchTask(model, loss, data, options.pop("test", data), **options)
-        self.runner = TaskRunner(task, reference=replica_reference(task), check_all=check_all)
+        self.runner = TaskRunner(task, reference=replica_reference(task), replica_check=check)
         *offsets, size = itertools.accumulate([0] + [rows * columns + 3 for _, _, rows, columns in self.runner.tensors])
         self.runner.place(offsets)
         self.ranges = {

@@ -10,7 +10,7 @@ import random
 import sys
 import warnings
 import zlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 import torch
@@ -97,6 +97,20 @@ class ModelRunner:
         if "numpy" in sys.modules:
             sys.modules["numpy"].random.seed(seed >> 24)  # other bits than PyTorch takes: both use the same generator
 
+    def _save_generators(self) -> Callable[[], None]:
+        """Returns a function that puts back the current state of the generators that _seed() seeds."""
+        states = [(torch.set_rng_state, torch.get_rng_state()), (random.setstate, random.getstate())]
+        if self._device.type == "cuda":
+            states.append((torch.cuda.set_rng_state, torch.cuda.get_rng_state()))
+        if "numpy" in sys.modules:
+            states.append((sys.modules["numpy"].random.set_state, sys.modules["numpy"].random.get_state()))
+
+        def restore():
+            for set_state, state in states:
+                set_state(state)
+
+        return restore
+
     def _load(self, batch: Selection | tuple[Tensor, Tensor], key: Iterable[int]) -> tuple[object, int]:
         """Seeds the generators, and returns the batch on the device and its number of samples."""
         self._seed(key)
@@ -155,8 +169,8 @@ class TaskRunner(ModelRunner):
     """Computes the gradients and evaluations of all workers of a rank.
 
     Vectors are flat float32 tensors on `device`. The constructor runs the model on a few training samples. Every
-    method raises Error for a task that the suite cannot train. `reference` comes from the replica, and `check_all`
-    is --replica-check all.
+    method raises Error for a task that the suite cannot train. `reference` comes from the replica, and
+    `replica_check` is the value of --replica-check.
 
     Attributes:
         tensors: (name, kind, rows, columns) for each tensor of a vector, with the running statistics last.
@@ -168,10 +182,11 @@ class TaskRunner(ModelRunner):
     """
 
     def __init__(
-        self, task: TorchTask, device: str = "cpu", reference: Reference | None = None, check_all: bool = False
+        self, task: TorchTask, device: str = "cpu", reference: Reference | None = None, replica_check: str = "auto"
     ) -> None:
         super().__init__(task, device)
-        self._check_all = check_all
+        self._check_all = replica_check == "all"
+        self._repeats_forward = replica_check == "auto"
         self._batch_count = 0
         self._has_unchecked_batches = False
         self._notes = list(self._modes.notes)
@@ -319,6 +334,8 @@ class TaskRunner(ModelRunner):
         count = self._batch_count
         if self._check_all or (count >= FIRST_CHECKED_BATCH and count & (count - 1) == 0):
             loss = self._train_and_check(x, batch, out, key)
+        elif self._repeats_forward:
+            loss = self._train_and_repeat_forward(x, batch, out, key)
         else:
             samples, _ = self._load(batch, key)
             loss = self._train(x, samples, out)
@@ -331,6 +348,21 @@ class TaskRunner(ModelRunner):
         loss = self._forward(samples, is_training=True).loss
         self._flat.finish_training(loss, x, out)
         return loss.item()
+
+    def _train_and_repeat_forward(
+        self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
+    ) -> float:
+        """Trains on the batch, and computes its loss again. That finds state which matters only in rare batches."""
+        samples, _ = self._load(batch, key)
+        same_samples = batches.apply(batches.copy_of, samples)  # forward() may write to its input
+        restore_generators = self._save_generators()
+        loss = self._train(x, samples, out)
+        restore_generators()
+        self._flat.bind(x, copy=False)
+        same_loss = self._forward(same_samples, is_training=True).loss.item()
+        self._flat.release()
+        self._flat.require_same_results([loss], [same_loss])
+        return loss
 
     def _train_and_check(
         self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], out: Tensor, key: Sequence[int]
