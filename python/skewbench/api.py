@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import contextlib
-import functools
+import filecmp
 import glob
-import itertools
 import os
 import re
+import shutil
 import sys
 import tempfile
+import uuid
 import warnings
+import zlib
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -22,16 +24,19 @@ from skewbench import Error
 from skewbench.bench import comm_results
 from skewbench.launch import launch
 from skewbench.paths import IN_CLONE, ROOT
+from skewbench.pytorch import assignments
 from skewbench.report import evaluations
 from skewbench.results import results_file, user_code
 from skewbench.results.outcome import Outcome
 from skewbench.results.stored import StoredRun
-from skewbench.sweep import case_state, driver, grid, runner, sweep_cases
+from skewbench.sweep import case_state, current_task, driver, grid, runner, sweep_cases
 from skewbench.sweep.grid import Request
 
 if TYPE_CHECKING:
     from skewbench.pytorch.tasks.torch_task import TorchTask
 
+_DEFAULT_OUT = "results/runs/skewbench.train"
+_CALLS = ".calls"  # a subfolder of `out`, with a link to each result and the progress of each unfinished call
 _MPI_BOX_RULE = "-" * 74  # Open MPI frames its own messages with it
 _MESSAGE_PREFIXES = ("train: ", "skewbench: ")  # of the errors and warnings in a run's log
 _PANDAS_VERSION = tuple(int(part) for part in pandas.__version__.split(".")[:2])
@@ -50,15 +55,16 @@ def train(
 ) -> pandas.DataFrame:
     """Trains one case or a grid under MPI, in new processes of this interpreter. The caller's model is not changed.
 
-    Every call trains, and resumes an interrupted run. Functions are sent with cloudpickle. The ranks import your
-    modules from their files, so they miss an assignment such as `config.WIDTH = 64`.
+    Every call trains. After an interruption, the same call keeps the cases that had finished, and resumes the next one
+    from its checkpoint. Functions are sent with cloudpickle, and the ranks import your modules from their files.
 
     Args:
         task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
             None trains the built-in model that the option `model` names.
         cases: dicts of options that belong together, such as an algorithm and its topology. Each overrides `options`.
-        out: a folder, or NAME.h5 for a single case. An earlier result of the same name first moves to the
-            subfolder older-N. By default, each result stays in a temporary file until this interpreter ends.
+        out: a folder, or NAME.h5 for a single case; by default results/runs/skewbench.train. An earlier result of the
+            same name first moves to the subfolder older-N. The column `file` names a hard link in the subfolder .calls,
+            which no later call moves or replaces.
         callback: receives each evaluation as it happens, as a dict with the columns of read(). An exception in it
             ends the run, and is passed on.
         progress: whether to print the runs' logs.
@@ -71,7 +77,8 @@ def train(
 
     Raises:
         Error: before any training if the options of a case are rejected, or when a run fails. A traceback of the
-            user's code is printed first. Finished cases keep their results.
+            user's code is printed first. Finished cases keep their results. A run fails if it would ignore an
+            assignment to one of your modules, such as `config.WIDTH = 64`.
         KeyboardInterrupt: after all processes of the run have ended.
     """
     if _is_inside_a_task():
@@ -81,19 +88,30 @@ def train(
     if callback is not None and not callable(callback):
         raise Error(f"callback= must be a function, but has the type {type(callback).__name__}")
     folder, file = _split_destination(out)
-    outcomes = []
     with _scratch_folder(folder) as scratch:
         requests = grid.expand({"task": task, **options}, cases, Path(scratch))
         if file and len(requests) > 1:
             raise Error(f"out={file} holds one case, but there are {len(requests)}; name a folder")
-        for number, request in enumerate(requests, start=1):
-            if progress and len(requests) > 1:
-                print(f"[{number}/{len(requests)}] {request.label}", flush=True)
-            request.environment = _python_variables()
-            if file:
-                request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
-            case_folder = _unused_subfolder(folder, request) if out is None else folder
-            outcomes.append(_train_case(request, case_folder, Path(scratch), callback, progress))
+        environment = _python_variables() | _describe_modules(requests, Path(scratch))
+        outcomes = []
+        with _UnfinishedCall(folder, requests, Path(scratch)) as call:
+            for number, request in enumerate(requests, start=1):
+                if progress and len(requests) > 1:
+                    print(f"[{number}/{len(requests)}] {request.label}", flush=True)
+                request.environment = environment
+                if file:
+                    request.stem, request.shares_id = file.stem, True  # so that files of other names do not count
+                monitor = _Monitor(
+                    _result_file(folder, request), Path(scratch, f"{request.stem}.log"), callback, progress
+                )
+                outcome = call.finished_earlier(request)
+                if outcome is None:
+                    outcome = _train_case(request, folder, monitor, progress)
+                    call.keep(outcome)
+                elif progress:
+                    print("it has finished before the interruption", flush=True)
+                monitor.deliver(outcome)
+                outcomes.append(outcome)
     for outcome in outcomes:
         environment = outcome.required_run.environment
         if "warning" in environment:
@@ -107,16 +125,59 @@ def _result_file(folder: Path, request: Request) -> Path:
     return folder / f"{case_state.Folder(folder).find(request)}.h5"
 
 
-def _unused_subfolder(parent: Path, request: Request) -> Path:
-    """Returns the first numbered folder without a result of the case. Earlier calls have returned the others' paths."""
-    folders = (parent / str(number) for number in itertools.count(1))
-    return next(folder for folder in folders if not _result_file(folder, request).exists())
+class _Stopped(Error):
+    """A signal has ended a run, which has left a checkpoint."""
 
 
-def _train_case(request: Request, folder: Path, scratch: Path, callback: Callable | None, progress: bool) -> Outcome:
+class _UnfinishedCall:
+    """Lists the results of a call in a file, which outlasts only an interruption. The same call then reuses them."""
+
+    def __init__(self, folder: Path, requests: list[Request], scratch: Path) -> None:
+        self._folder = folder
+        call = grid.shorten(repr([(request.name, request.options) for request in requests]), scratch)
+        self._links = folder.absolute() / _CALLS
+        self._list = self._links / f"{zlib.crc32(call.encode(errors='replace')):08x}.unfinished"
+
+    def __enter__(self) -> _UnfinishedCall:
+        return self
+
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        has_failed = isinstance(error, Error) and not isinstance(error, _Stopped)  # the fix may change any result
+        if error is None or has_failed:
+            self._list.unlink(missing_ok=True)
+
+    def finished_earlier(self, request: Request) -> Outcome | None:
+        """Returns the outcome of the interrupted call, unless it is outdated, or its file was deleted or replaced."""
+        if not self._list.exists():
+            return None
+        outcome = sweep_cases.find_case(self._folder, request)
+        for link in (self._links / name for name in self._list.read_text().split()):
+            if outcome.complete and link.exists() and filecmp.cmp(link, outcome.required_run.path):
+                outcome.required_run.path = link
+                return None if current_task.checked(request, outcome).outdated else outcome
+        return None
+
+    def keep(self, outcome: Outcome) -> None:
+        """Lists a new result, and gives it a path that no later call uses."""
+        run = outcome.required_run
+        link = self._links / f"{uuid.uuid4().hex[:12]}.h5"
+        try:
+            self._links.mkdir(exist_ok=True)
+            try:
+                os.link(run.path, link)
+            except OSError:  # FAT and many network drives have no links
+                shutil.copy2(run.path, link)
+            with open(self._list, "a") as names:
+                print(link.name, file=names)
+        except OSError as error:
+            link.unlink(missing_ok=True)
+            raise Error(f"{run.path} is complete, but {self._links} cannot be written: {error.strerror}") from None
+        run.path = link
+
+
+def _train_case(request: Request, folder: Path, monitor: _Monitor, progress: bool) -> Outcome:
     """Trains a case in `folder`, and returns its outcome."""
     file = _result_file(folder, request)
-    monitor = _Monitor(file, scratch / f"{request.stem}.log", callback, progress)
     archived = None
     if os.path.lexists(file):
         try:
@@ -135,7 +196,6 @@ def _train_case(request: Request, folder: Path, scratch: Path, callback: Callabl
     monitor.finish(outcome)
     if outcome.edited:
         warnings.warn(f"{file} is already outdated{user_code.edits_text([outcome])}", stacklevel=3)
-    monitor.deliver(outcome)
     return outcome
 
 
@@ -185,7 +245,7 @@ class _Monitor:
     def finish(self, outcome: Outcome) -> None:
         """Turns the messages in the log into warnings, or into an Error if the run has left no result."""
         if outcome.state == "INTERRUPTED":
-            raise Error("the run was asked to stop; the same case resumes from its checkpoint")
+            raise _Stopped("the run was asked to stop; the same call resumes from its checkpoint")
         messages = [line.partition(": ")[2] for line in self._lines if line.startswith(_MESSAGE_PREFIXES)]
         output = "" if self._progress else "".join(f"{line}\n" for line in self._output)
         if not outcome.complete:
@@ -224,7 +284,8 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
 
         - epoch, step, samples: the progress.
         - accuracy, loss: means over the workers' models. Accuracy is a fraction, or NaN for a task without classes.
-        - accuracy_worst, accuracy_of_average: those of the worst worker and of the averaged model.
+        - accuracy_worst: that of the worst of the `evaluated_workers`, a sample if there are more than eval_workers.
+        - accuracy_of_average: that of the averaged model.
         - accuracy_worst_class: that of the averaged model on its worst class.
         - NAME, NAME_of_average: each of the task's metrics=, as the mean over workers and for the averaged model.
         - payload_bytes, seconds_training: the bytes sent per worker, and the seconds, since the start.
@@ -232,7 +293,8 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         - file, case, state, algorithm, lr, ...: the file, the case string, its verdict and every option. The state is
           "OUTDATED" if a module of yours that the run has imported is different now.
         - data_skew: the option `skew`. Other names that pandas uses, such as a metric `median`, get a trailing `_`.
-        - sources: only if runs had different versions of such a module, or of a task's data. It names the version.
+        - build, warning: the hash of the driver's sources, and the run's warnings.
+        - sources: only if runs had different builds, or versions of such a module or of a task's data. It names them.
 
         Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
 
@@ -286,6 +348,7 @@ def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:
         if run.has_old_clock:
             values.pop(results_file.CLOCK, None)
         identity = {"file": str(run.path), "case": outcome.case, "state": outcome.state}
+        identity["build"] = run.environment.get("build", "")
         frames.append(pandas.DataFrame({**progress, by: number, **values, **identity}))
     if not frames:
         raise Error(f"none of these {len(outcomes)} runs has values by {by}")
@@ -299,9 +362,11 @@ def _frame(outcomes: list[Outcome]) -> pandas.DataFrame:
         outcome.options["file"] = outcome.required_run.path
     with tempfile.NamedTemporaryFile() as table:  # through text, so that pandas finds the type of each option
         evaluations.write_csv(outcomes, table.name)
-        rows = pandas.read_csv(table.name, low_memory=False, encoding_errors="replace", **_EXACT_NUMBERS)
+        texts = {"build": str, "warning": str}  # a hash may look like a number
+        rows = pandas.read_csv(table.name, dtype=texts, low_memory=False, encoding_errors="replace", **_EXACT_NUMBERS)
     rows = rows[[*_FIRST_COLUMNS, *rows.columns.drop(_FIRST_COLUMNS)]]
     rows.attrs["notes"] = user_code.report_notes(outcomes)
+    rows.attrs["notes"] += dict.fromkeys(text for outcome in outcomes for text in evaluations.warnings(outcome))
     return rows.rename(columns=_column_name)
 
 
@@ -329,18 +394,10 @@ def _is_inside_a_task() -> bool:
 
 def _split_destination(out: str | os.PathLike | None) -> tuple[Path, Path | None]:
     """Returns the folder and the file that `out` names."""
-    if out is None:
-        return Path(_session_folder().name), None
-    path = Path(out).expanduser()
+    path = Path(_DEFAULT_OUT if out is None else out).expanduser()
     if path.suffix == ".h5":
         return path.parent, path
     return path, None
-
-
-@functools.cache
-def _session_folder() -> tempfile.TemporaryDirectory:
-    """Holds the results of calls without `out`, until the interpreter ends."""
-    return tempfile.TemporaryDirectory(prefix="skewbench-results-")
 
 
 def _scratch_folder(parent: Path) -> tempfile.TemporaryDirectory:
@@ -349,7 +406,20 @@ def _scratch_folder(parent: Path) -> tempfile.TemporaryDirectory:
         parent.mkdir(parents=True, exist_ok=True)
         return tempfile.TemporaryDirectory(prefix=".skewbench-", dir=parent)
     except OSError as error:
-        raise Error(f"cannot write to {parent}: {error.strerror}") from None
+        raise Error(f"cannot write to {parent}: {error.strerror}; choose another out=") from None
+
+
+def _describe_modules(requests: list[Request], scratch: Path) -> dict[str, str]:
+    """Returns the environment variable with which the ranks compare their modules with those of this process."""
+    if not any(request.runs_user_code for request in requests):
+        return {}
+    script = os.path.basename(getattr(sys.modules["__main__"], "__file__", None) or "")
+    file = scratch.absolute() / "caller.pickle"
+    try:
+        assignments.describe_caller(file, runs_main_script=any(f"/{script}@" in one.text for one in requests))
+    except OSError as error:
+        raise Error(f"cannot write to {scratch.parent}: {error.strerror}") from None
+    return {assignments.CALLER_FILE: str(file)}
 
 
 def _python_variables() -> dict[str, str]:

@@ -1,28 +1,26 @@
 """Turns a function or TorchTask of the running interpreter into a file for --task or --algorithm.
 
 The file loads a cloudpickle that lies beside it. The driver names a case by the file's content, so the file holds the
-pickle's hash. Equal code may give another hash in another interpreter.
+value's hash. Equal values have the same hash in every session, so that a later one finds the checkpoints of the case.
 """
 
 from __future__ import annotations
 
-import contextlib
 import enum
 import functools
 import hashlib
 import io
-import json
 import linecache
 import marshal
 import pickle
 import re
 import sys
 import types
-import zlib
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
-from skewbench import Error, user_sources
+from skewbench import Error
 
 try:
     import cloudpickle
@@ -32,15 +30,21 @@ except ImportError as error:
         f"{sys.executable} has no {error.name}, which a task needs; install it, or run `make python` in a clone"
     ) from None
 
-from skewbench.pytorch import contents
+from skewbench.pytorch import assignments, contents
 from skewbench.pytorch.tasks.torch_task import TorchTask
 
-_FILE = """# Written by skewbench.train for the pickle with the hash {digest}.
+_FILE = """# Written by skewbench.train for the value with the hash {digest}.
 from skewbench.pytorch import pickled_task
 
 {role} = pickled_task.load(__file__)
 """
 _EXPECTED = {"task": "a function, a TorchTask or a file name", "algorithm": "a function, a name or a file name"}
+_MEANING_OF_CODE = (
+    *("co_name", "co_argcount", "co_posonlyargcount", "co_kwonlyargcount", "co_flags", "co_code", "co_exceptiontable"),
+    *("co_consts", "co_names", "co_varnames", "co_freevars", "co_cellvars"),
+)
+_SORTABLE = (str, bytes, int, float, tuple, enum.Enum, type(None))  # any other item of a set may refer back to it
+_UUID = re.compile("[0-9a-f]{32}")
 _MAX_EXACT_INTEGER = 2**53  # the driver reads numbers as doubles
 
 
@@ -61,14 +65,14 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
     pickled = io.BytesIO()
     try:
         _Pickler(pickled).dump(value)
+        digest = _hash((role, value))[:16]
     except Exception as error:  # an object's own __reduce__ may raise anything
         raise Error(f"the {role} cannot be sent to the ranks ({error}); create that object inside it") from None
-    digest = hashlib.sha256(role.encode() + pickled.getvalue()).hexdigest()[:16]
     path = folder / digest / f"{name}.py"
     try:
         path.parent.mkdir(exist_ok=True)
         with open(path.with_suffix(".pickle"), "wb") as file:
-            pickle.dump((sys.path, _module_variables()), file)
+            pickle.dump(sys.path, file)
             file.write(pickled.getbuffer())
         path.write_text(_FILE.format(role=role, digest=digest))
     except OSError as error:
@@ -79,14 +83,11 @@ def write(value: Callable | TorchTask, folder: Path, role: str = "task") -> str:
 def load(path: str) -> Callable:
     """Returns the function of a file from write(). Imports are resolved as in the process that wrote it."""
     with open(Path(path).with_suffix(".pickle"), "rb") as file:
-        sys.path[:], callers_variables = pickle.load(file)
-        value = pickle.load(file)
-    for name, checksum in _module_variables().items():
-        if callers_variables.get(name, checksum) != checksum:
-            print(
-                f"skewbench: the run does not use your value of {name}, because it imports that module anew",
-                file=sys.stderr,
-            )
+        sys.path[:] = pickle.load(file)
+        unpickler = pickle.Unpickler(file)
+        value = unpickler.load()
+    parts: dict[int, Any] = unpickler.memo.copy()
+    assignments.received += [part for part in parts.values() if isinstance(part, types.FunctionType)]
     if isinstance(value, TorchTask):
         return lambda data: value
     return value
@@ -97,8 +98,7 @@ class _Pickler(cloudpickle.CloudPickler):
 
     def reducer_override(self, value: object) -> object:
         if isinstance(value, types.CodeType):
-            marshalled = marshal.dumps(value, 2)  # later formats depend on reference counts
-            return _load_code, (marshalled, linecache.getlines(value.co_filename))
+            return _load_code, (marshal.dumps(value), linecache.getlines(value.co_filename))
         return super().reducer_override(value)
 
 
@@ -108,22 +108,34 @@ def _load_code(marshalled: bytes, lines: list[str]) -> types.CodeType:
     return code
 
 
-def _module_variables() -> dict[str, int]:
-    """Returns {MODULE.NAME: checksum} for the public variables of the user's modules that hold plain data.
+def _hash(value: object) -> str:
+    digest = hashlib.sha256()
+    _HashPickler(types.SimpleNamespace(write=digest.update)).dump(value)
+    return digest.hexdigest()
 
-    A pickle only names these modules, so it misses a cell's `settings.NOISE = 10`.
-    """
-    checksums = {}
-    for module_name, module in list(sys.modules.items()):
-        if module_name == "__main__" or not user_sources.module_file(module):
-            continue
-        for name, value in contents.variables(module).items():
-            if name.startswith("_") or isinstance(value, types.ModuleType):
-                continue
-            with contextlib.suppress(Exception):  # it is not plain data
-                text = json.dumps(value, default=contents.variables)
-                checksums[f"{module_name}.{name}"] = zlib.crc32(text.encode())
-    return checksums
+
+class _HashPickler(cloudpickle.CloudPickler):
+    """Leaves out what differs between sessions: addresses, the order of sets, and where code was defined."""
+
+    def persistent_id(self, value: Any) -> object:
+        """Returns what stands for a value in the pickle, or None for the value itself."""
+        if type(value) is str:  # equal strings may or may not be one object
+            return value.encode(errors="surrogatepass")
+        if type(value) in (set, frozenset) and all(isinstance(item, _SORTABLE) for item in value):
+            return type(value).__name__, sorted(map(_hash, value))
+        return None
+
+    def reducer_override(self, value: Any) -> object:
+        if isinstance(value, types.CodeType):
+            return tuple, ([getattr(value, name, None) for name in _MEANING_OF_CODE],)
+        if torch.is_storage(value):  # its own pickle holds its address
+            memory = torch.empty(0, dtype=torch.uint8).set_(getattr(value, "_untyped_storage", value).cpu())
+            return tuple, ([str(getattr(value, "dtype", "")), contents.checksum(memory)],)
+        reduced = super().reducer_override(value)
+        if isinstance(value, type) and reduced is not NotImplemented:  # cloudpickle gives a class a random ID
+            arguments = tuple(part for part in reduced[1] if not (isinstance(part, str) and _UUID.fullmatch(part)))
+            return reduced[0], arguments, *reduced[2:]
+        return reduced
 
 
 def _split_numbers(algorithm: functools.partial) -> tuple[Callable, str]:

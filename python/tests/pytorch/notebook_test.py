@@ -25,5 +25,5 @@ def test_the_notebook_trains_four_cases(tmp_path, monkeypatch):
     script = f"for cell in {[*sources, CHECKS]!r}: exec(cell)"
     code, output = capture([sys.executable, "-c", script], cwd=tmp_path)
     assert code == 0, output
-    assert [path.suffix for path in (tmp_path / "runs").iterdir()] == [".h5"] * 4
+    assert [path.suffix for path in (tmp_path / "runs").glob("[!.]*")] == [".h5"] * 4
     assert set(skewbench.read(tmp_path / "runs").state) == {"PASSED"}

@@ -20,6 +20,7 @@ import skewbench
 from skewbench.launch import launch
 from skewbench.paths import ROOT
 from skewbench.pytorch import pickled_task
+from skewbench.results import results_file
 from skewbench.sweep import sweep_file
 from skewbench.sweep.expansion import expand
 from tests.fixture import capture, wait_for, write_file
@@ -60,6 +61,17 @@ def test_another_function_gets_another_file(folder):
     files = [pickled_task.write(task_of(f"task = lambda data: {number}"), folder) for number in (1, 2)]
     assert Path(files[0]).read_text() != Path(files[1]).read_text()
     assert [pickled_task.load(file)(None) for file in files] == [1, 2]
+
+
+def test_only_the_content_of_a_function_decides_its_hash(folder):
+    source = CELL.replace("samples = [", "{'x', 'y', 'z'} & names, names in {'p', 'q'}, net.weight[:]; samples = [")
+    script = (
+        "import pathlib, sys; from skewbench.pytorch import pickled_task as p; print(p.write(task, pathlib.Path()))"
+    )
+    first, second = (capture([sys.executable, "-c", top + source + script], cwd=folder) for top in ("", "# edited"))
+    assert first == second and first[0] == 0
+    edits = [("", ""), ("2 *", "3 *"), ("2 *", "2 +"), ("seed(1)", "seed(2)"), ('"d"', '"e"'), ("mse_loss", "l1_loss")]
+    assert len({pickled_task.write(task_of(source.replace(*edit)), folder) for edit in edits}) == len(edits)
 
 
 def test_the_example_of_the_manual(cli, tmp_path):
@@ -181,20 +193,40 @@ def test_a_grid_is_checked_before_it_is_trained(folder):
     assert seen[0].keys() == set(rows.columns)
 
 
-@pytest.mark.parametrize("has_out", [False, True])
-def test_every_call_trains_and_overwrites_nothing(folder, has_out):
-    first, second = (skewbench.train(epochs=7, out=folder if has_out else None, **QUADRATICS) for _ in range(2))
-    assert second.loss.equals(first.loss) and not second.seconds_total.equals(first.seconds_total)
-    file = Path(first.file[0])
-    kept = folder / "older-1" / file.name if has_out else file
-    assert skewbench.read(kept).seconds_total.equals(first.seconds_total)
+@pytest.mark.parametrize("out", [None, "runs", "run.h5"])
+def test_every_call_trains_and_its_rows_keep_their_file(folder, monkeypatch, out):
+    monkeypatch.chdir(folder)
+    rates = (0.1, 0.1, 0.01)
+    calls = [skewbench.train(epochs=7, lr=rate, out=out, **QUADRATICS) for rate in rates]
+    assert calls[1].loss.equals(calls[0].loss) and not calls[1].seconds_total.equals(calls[0].seconds_total)
+    (first,) = folder.parent.rglob("older-1/*.h5")
+    assert skewbench.read(first).seconds_total.equals(calls[0].seconds_total)
+    assert skewbench.read(out or folder.parent / "default").lr.min() == 0.01
+    monkeypatch.chdir(folder.parent)
+    for rows in calls:
+        assert skewbench.read(rows.file[0]).equals(rows)
+
+
+def test_an_interrupted_call_keeps_its_finished_cases_and_resumes_the_next(folder, monkeypatch):
+    def interrupt(row):
+        if row["epochs"] > 1000 and row["step"] > 0:
+            raise KeyboardInterrupt
+
+    options = QUADRATICS | dict(cases=[dict(epochs=2), dict(epochs=300_000, eval_every=1000)])
+    folder = folder.parent
+    with pytest.raises(KeyboardInterrupt):
+        skewbench.train(callback=interrupt, **options)
+    assert list(folder.rglob("*.checkpoint"))
+    rows = skewbench.train(**options)
+    assert [("continued" in results_file.read_run(file).environment) for file in rows.file.unique()] == [False, True]
+    assert not list(folder.rglob("older-*")) and not list(folder.rglob("*.unfinished"))
 
 
 def test_training_from_a_thread_in_another_folder(folder, monkeypatch):
     monkeypatch.chdir(folder)
     with ThreadPoolExecutor() as pool:
         rows = pool.submit(skewbench.train, epochs=2, out="a.h5", trace="a.json", **QUADRATICS).result()
-    assert sorted(os.listdir()) == ["a.h5", "a.json"]
+    assert sorted(os.listdir()) == [".calls", "a.h5", "a.json"]
     assert skewbench.train(case=rows.case[0], ranks=1, progress=False).loss.equals(rows.loss)
 
 

@@ -156,25 +156,6 @@ def test_seeds_share_a_row_only_if_their_task_is_the_same(project):
     assert sources[1] == sources[2] != sources[3]
 
 
-@pytest.mark.parametrize("assignment, name", [("dials.Sizes.width = 2", "Sizes"), ("dials.CONFIG['n'] = 2", "CONFIG")])
-def test_an_assignment_that_the_ranks_miss_gets_a_warning(project, monkeypatch, capsys, assignment, name):
-    from skewbench.pytorch import pickled_task
-
-    source = "import threading\nLOCK = threading.Lock()\nCONFIG = dict(n=1)\nclass Sizes: width = 1\ndef task(data): 0"
-    write_file(project / "dials.py", source)
-    monkeypatch.syspath_prepend(project)
-    import dials
-
-    try:
-        exec(assignment, {"dials": dials})
-        file = pickled_task.write(dials.task, project)
-        del sys.modules["dials"]  # a rank imports it anew
-        pickled_task.load(file)
-    finally:
-        sys.modules.pop("dials", None)
-    assert re.findall(r"your value of (\S+),", capsys.readouterr().err) == [f"dials.{name}"]
-
-
 def test_the_checksum_sees_every_sample_but_not_the_clock():
     torch = pytest.importorskip("torch")
     from skewbench.pytorch.tasks import task_checksum
