@@ -39,11 +39,7 @@ forward_signals() {
 # Ranks get SIGTERM if they are on this node, because it also ends a hung run.
 terminate_children() {
   if [ -n "$launcher" ]; then
-    if [ "$(cat /proc/$launcher/comm)" = train ]; then  # a single rank has no launcher
-      kill -TERM $launcher
-    else
-      pkill -TERM -P $launcher -x train || kill -USR1 $launcher
-    fi
+    pkill -TERM -P $launcher -x train || kill -USR1 $launcher
   else
     kill -TERM $(jobs -p)
   fi
