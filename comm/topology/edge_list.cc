@@ -1,3 +1,5 @@
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <charconv>
 #include <cmath>
@@ -8,6 +10,7 @@
 
 #include "comm/topology/families.h"
 #include "kernels/base/error.h"
+#include "kernels/base/table_file.h"
 #include "kernels/base/text_file.h"
 
 namespace skewbench::topology {
@@ -23,7 +26,14 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(first, text.find_last_not_of(kBlank) - first + 1);
 }
 
-std::string_view without_comment(std::string_view line) { return trimmed(line.substr(0, line.find('#'))); }
+/// Returns the cells of a line, separated by commas. A weight is at most 1, so a comma in it is a decimal one.
+std::string plain_edge_line(std::string_view line) {
+  Cells cells = split_line(line);
+  if (cells.size() == 3) std::ranges::replace(cells[2], ',', '.');
+  const bool has_comma =
+      std::ranges::any_of(cells, [](const std::string& cell) { return cell.find(',') != cell.npos; });
+  return has_comma ? std::string(line) : fmt::format("{}", fmt::join(cells, ","));
+}
 
 /// Removes a whole number from the front of `text`. NumPy's savetxt writes 3 as 3.0e+00.
 std::optional<int> take_worker_id(std::string_view& text) {
@@ -124,8 +134,9 @@ std::optional<int> workers_in_edge_list(const std::string& path) {
   std::istringstream file(read_edge_list_text(path));
   std::optional<int> workers;
   for (std::string line; std::getline(file, line);) {
+    const std::string text = plain_edge_line(line);
     for (const bool is_weighted : {false, true}) {
-      const std::optional<WeightedEdge> parsed = parse_edge(without_comment(line), is_weighted);
+      const std::optional<WeightedEdge> parsed = parse_edge(text, is_weighted);
       if (parsed) workers = std::max({workers.value_or(1), parsed->edge.from + 1, parsed->edge.to + 1});
     }
   }
@@ -140,7 +151,7 @@ EdgeList read_edge_list(const std::string& path, int workers) {
   int highest = -1, number = 0;
   for (std::string line; std::getline(file, line);) {
     ++number;
-    const std::string_view text = without_comment(line);
+    const std::string text = plain_edge_line(line);
     if (text.empty()) continue;
     if (line_by_edge.empty() && (text == "directed" || text == "weighted")) {
       if (text == "directed")
@@ -151,7 +162,7 @@ EdgeList read_edge_list(const std::string& path, int workers) {
     }
     const std::optional<WeightedEdge> parsed = parse_edge(text, is_weighted);
     REQUIRE(parsed, "edge list '{}', line {}: expected two worker ids{}, not '{}'{}{}", path, number,
-            is_weighted ? " and a weight" : "", escaped_line(text), hint_for_line(text, is_weighted),
+            is_weighted ? " and a weight" : "", escaped_line(trimmed(line)), hint_for_line(text, is_weighted),
             conversion_hint(path, is_weighted));
     auto [edge, weight] = *parsed;
     for (const int id : {edge.from, edge.to}) {

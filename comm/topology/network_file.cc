@@ -8,15 +8,14 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
+#include <cctype>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <numeric>
 
 #include "comm/topology/network.h"
 #include "kernels/base/error.h"
+#include "kernels/base/table_file.h"
 
 namespace skewbench::topology {
 namespace {
@@ -25,7 +24,11 @@ constexpr Unit kLinkSpeeds[] = {{"bit/s", 1. / 8},    {"kbit/s", 1e3 / 8}, {"Mbi
                                 {"Tbit/s", 1e12 / 8}, {"B/s", 1},          {"KB/s", 1e3},       {"MB/s", 1e6},
                                 {"GB/s", 1e9},        {"TB/s", 1e12}};
 constexpr const char* kAnySite = "*";
-const std::vector<std::string> kLinkColumns = {"from", "to", "latency", "bandwidth", "slowdown"};
+const std::vector<TableColumn> kLinkColumns = {{.name = "from", .is_number = false},
+                                               {.name = "to", .is_number = false},
+                                               {.name = "latency"},
+                                               {.name = "bandwidth"},
+                                               {.name = "slowdown", .is_optional = true}};
 
 /// A site's name, split into text and numbers. In a name such as "lima/3", only the number counts.
 struct NumberedName {
@@ -54,10 +57,7 @@ struct NumberedName {
 /// The rows of a file. Here, sites are numbered as they first appear.
 class LinkRows {
  public:
-  void add(std::vector<std::string> fields) {
-    REQUIRE(fields.size() <= kLinkColumns.size(), "it has {} values, but there are at most {} columns", fields.size(),
-            kLinkColumns.size());
-    fields.resize(kLinkColumns.size());
+  void add(const Cells& fields) {
     const std::string &from = fields[0], &to = fields[1], &latency = fields[2], &slowdown = fields[4];
     REQUIRE(!from.empty() && !to.empty() && (from != kAnySite || to != kAnySite),
             "it must name two sites, or one and a *");
@@ -86,7 +86,7 @@ class LinkRows {
   }
 
   /// Returns the sites that the workers occupy.
-  Sites for_workers(int workers) const {
+  Sites for_workers(int workers, const std::string& path) const {
     REQUIRE(!sites_.empty(), "lists no link");
     const int all = site_count(), used = std::min(all, workers);
     Sites network;
@@ -103,7 +103,9 @@ class LinkRows {
                     ? fmt::format(
                           ", which joins two of the {0} workers that share its {1} sites; add it, or try --workers {1}",
                           workers, all)
-                    : "; `skewbench convert network --shortest-paths` derives missing latencies");
+                    : fmt::format("; check the spelling of both, or derive missing links with `skewbench convert "
+                                  "network {} --unit ms --one-way --column latency --shortest-paths`",
+                                  path));
         network.links.push_back(link ? *link : Link{});
       }
       site.uplink = own_bandwidth(from, /*is_uplink=*/true);
@@ -115,10 +117,17 @@ class LinkRows {
  private:
   static constexpr int kAny = -1;
 
-  int site_index(const std::string& name) {
+  /// Blanks are no part of a name.
+  int site_index(std::string name) {
     if (name == kAnySite) return kAny;
-    const auto [at, is_first] = numbers_.emplace(name, static_cast<int>(sites_.size()));
+    std::erase_if(name, [](unsigned char letter) { return std::isspace(letter); });
+    std::string key;
+    for (const unsigned char letter : name) key += static_cast<char>(std::tolower(letter));
+    const auto [at, is_first] = numbers_.emplace(key, static_cast<int>(sites_.size()));
     if (is_first) sites_.push_back({name});
+    const std::string& first = sites_[static_cast<std::size_t>(at->second)].name;
+    REQUIRE(name == first, "the sites '{}' and '{}' differ only in letter case; use one spelling, or rename one", first,
+            name);
     return at->second;
   }
 
@@ -147,28 +156,11 @@ class LinkRows {
 };
 
 LinkRows read_link_rows(const std::string& path) {
-  std::ifstream file(path);
-  REQUIRE(file, "the network {} cannot be read: {}", path, std::strerror(errno));
+  const std::string advice =
+      fmt::format("; for a latency matrix or another table, run `skewbench convert network {}`", path);
+  REQUIRE(!path.ends_with(".gz"), "the network {} is compressed{}", path, advice);
   LinkRows rows;
-  bool has_header = false;
-  int number = 0;
-  for (std::string line; std::getline(file, line);) {
-    ++number;
-    const std::vector<std::string> fields = csv_fields(line);
-    if (fields.empty()) continue;
-    try {
-      const bool is_header =
-          fields == kLinkColumns || fields == std::vector(kLinkColumns.begin(), kLinkColumns.end() - 1);
-      REQUIRE(has_header || is_header,
-              "the first row must be from,to,latency,bandwidth; for a latency matrix or another table, run "
-              "`skewbench convert network {}`",
-              path);
-      if (has_header) rows.add(fields);
-      has_header = true;
-    } catch (const Error& error) {
-      fail("{}, line {}: {}", path, number, error.what());
-    }
-  }
+  read_table(path, "the network", kLinkColumns, [&](const Cells& cells) { rows.add(cells); }, advice);
   return rows;
 }
 
@@ -193,7 +185,9 @@ std::vector<int> site_order(const std::vector<Site>& sites) {
 std::string unused_sites_warning(const std::string& network, int workers) {
   constexpr std::size_t kMaxNames = 3;
   const NameWithArgument typed = split_argument(with_file_prefix(network));
-  if (typed.name != "file") return "";
+  std::error_code ignored;
+  if (typed.name != "file" || !std::filesystem::is_regular_file(typed.argument, ignored))
+    return "";  // a pipe is read once
   const LinkRows rows = read_link_rows(typed.argument);
   std::vector<std::string> unused = rows.unused_sites(workers);
   if (unused.empty()) return "";
@@ -206,14 +200,14 @@ std::string unused_sites_warning(const std::string& network, int workers) {
 Sites read_sites(const std::string& path, int workers) {
   const LinkRows rows = read_link_rows(path);
   try {
-    return rows.for_workers(workers);
+    return rows.for_workers(workers, path);
   } catch (const Error& error) {
     fail("{} {}", path, error.what());
   }
 }
 
 std::string links_text(const Network& network, int workers) {
-  const auto name = [&](int i) { return fmt::format("{}/{}", network.site_name(i), i); };
+  const auto name = [&](int i) { return csv_cell(fmt::format("{}/{}", network.site_name(i), i)); };
   std::string text = "from,to,latency,bandwidth,slowdown\n";
   for (int i = 0; i < workers; ++i)
     text += fmt::format("{0},*,,{1}B/s,{2}\n*,{0},,{3}B/s,\n", name(i), network.uplink(i), network.slowdown(i),

@@ -119,6 +119,13 @@ TEST(Network, ARowServesBothDirectionsAndASiteHasItsFastestLink) {
   EXPECT_EQ(network.downlink(0), 1e6);
 }
 
+TEST(Network, ANameWithACommaIsWrittenAsItIsRead) {
+  const Network network = network_of("To;From;Bandwidth;Latency\nb;Portland, OR;8Mbit/s;2,5 ms\n", 2);
+  const Network copy = network_of(links_text(network, 2), 2);
+  EXPECT_EQ(copy.site_name(0), "Portland,OR/0");
+  EXPECT_EQ(copy.link(0, 1).latency, 2.5e-3);
+}
+
 TEST(Network, RejectsInvalidFiles) {
   for (const auto& [rows, expected] : std::vector<std::pair<std::string, std::string>>{
            {"", "lists no link"},
@@ -130,6 +137,8 @@ TEST(Network, RejectsInvalidFiles) {
            {"a,b,nanms,1Gbit/s", "not 'nanms'"},
            {"a,b,1ms,0Gbit/s", "at least 1B/s"},
            {"a,b,1ms,1Gbit/s\na,b,2ms,1Gbit/s", "line 3: a,b has a row already"},
+           {"a,b,1ms,1Gbit/s\nA,c,2ms,1Gbit/s", "line 3: the sites 'a' and 'A' differ only in letter case"},
+           {"a,*,,1Gbit/s,#DIV/0!", "line 2: in column 'slowdown', #DIV/0! is a spreadsheet's error"},
            {"a,*,1ms,1Gbit/s", "omit '1ms'"},
            {"a,*,,1Gbit/s,-2", "must be positive, not -2"}}) {
     const std::string file = kHeader + rows;

@@ -370,7 +370,8 @@ TEST_F(EdgeListFile, BlanksCommasCommentsAndLineEnds) {
 
 TEST_F(EdgeListFile, FilesOfOtherPrograms) {
   const auto chain = graph_of("chain", 3).edges();
-  for (const char* text : {"\uFEFF0 1\r\n1 2\r\n", "0 1\r1 2\r", "0 1 {}\n1,2,{}\n", "0.0e+00 1.0e+00\n1.0 2.0\n"})
+  for (const char* text : {"\uFEFF0 1\r\n1 2\r\n", "0 1\r1 2\r", "0 1 {}\n1,2,{}\n", "0.0e+00 1.0e+00\n1.0 2.0\n",
+                           "0;1;\n;;\n\"1\";\"2\";\n#0;2\n"})
     EXPECT_EQ(read(text, 3).edges(), chain) << text;
   const std::u16string wide = u"\uFEFF0 1\r\n1 2\r\n";
   const std::string utf16(reinterpret_cast<const char*>(wide.data()), 2 * wide.size());
@@ -380,14 +381,14 @@ TEST_F(EdgeListFile, FilesOfOtherPrograms) {
   EXPECT_REJECTED(read(utf16 + "\x3D\xD8", 3), "as UTF-16");                  // half of a surrogate pair
   const char* const big_endian = "\xFE\xFF\x03\xB1\x20\xAC\xD8\x3D\xDE\x01";  // U+03B1, U+20AC, U+1F601
   EXPECT_REJECTED(read(big_endian, 3), R"('\xCE\xB1\xE2\x82\xAC\xF0\x9F\x98\x81')");
-  EXPECT_REJECTED(read("0 1\r\n1\u00A02\r\n", 3), "line 2: expected two worker ids, not '1\\xC2\\xA02'");
+  EXPECT_EQ(read("0 1\r\n1\u00A02\r\n", 3).edges(), chain);
   EXPECT_REJECTED(read("0 1 {'weight': 2}\n", 2), "edge attributes are not supported");
 }
 
 TEST_F(EdgeListFile, BadLinesAreNamed) {
-  const std::vector<std::string> no_pairs = {"0",    "0 1 2", "0 x",  "x 0", "0;1",           "0,,1",
-                                             "0 1,", "0.5 1", "01-2", "0-1", "99999999999 0", "undirected",
-                                             "i,j",  "1,",    "1 ,",  ","};
+  const std::vector<std::string> no_pairs = {"0",    "0 1 2",  "0 x",           "x 0",        "0,,1",  "0.5 1",
+                                             "01-2", "0-1",    "99999999999 0", "undirected", "i,j",   "1,",
+                                             "1 ,",  "#N/A,1", "#REF!;1",       "0,#N/A",     "\"0,1", "0;1,5"};
   for (const std::string& line : no_pairs) {
     EXPECT_REJECTED(read("0 1\n\n" + line + "\n", 2), "line 3: expected two worker ids, not '" + line + "'");
   }
@@ -414,7 +415,7 @@ TEST_F(EdgeListFile, WeightsBelongToTheReceiver) {
   EXPECT_FALSE(spectrum(directed).is_symmetric);
   EXPECT_REJECTED(make_topology("file:" + path_, 3, "lazy"), "has its own mixing weights, so it cannot take 'lazy'");
 
-  read("weighted\n0 1 0.25\n2 1 0.75\n", 3);
+  read("weighted\n0 1 0.25\n2;1;0,75\n", 3);
   const Topology chain = make_topology("file:" + path_, 3);
   EXPECT_EQ(chain.mixing(0).rows[1].weight, (std::vector{0.25, 0.0, 0.75}));
   EXPECT_EQ(chain.mixing(0).rows[2].weight, (std::vector{0.75, 0.25}));

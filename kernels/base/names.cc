@@ -126,21 +126,6 @@ NameWithArgument split_argument(std::string_view text) {
   return {std::string(text.substr(0, colon)), std::string(text.substr(colon + 1)), true};
 }
 
-std::vector<std::string> csv_fields(std::string line) {
-  if (line.starts_with("\xEF\xBB\xBF")) line.erase(0, 3);
-  line = line.substr(0, line.find('#'));
-  std::erase_if(line, [](char c) { return std::string_view(" \t\r\"").find(c) != std::string_view::npos; });
-  std::vector<std::string> fields(1);
-  for (const char c : line) {
-    if (c == ',')
-      fields.emplace_back();
-    else
-      fields.back() += c;
-  }
-  while (!fields.empty() && fields.back().empty()) fields.pop_back();
-  return fields;
-}
-
 double parse_number(std::string_view text, std::string_view what) {
   const double value = parse_exactly<double>(text, what, "a number");
   REQUIRE(std::isfinite(value), "{} must be finite, not {}", what, text);

@@ -52,10 +52,6 @@ struct NameWithArgument {
 };
 NameWithArgument split_argument(std::string_view text);
 
-/// Splits a line of a CSV file at commas, without its comment and blanks.
-/// A spreadsheet may add quotes and a byte order mark.
-std::vector<std::string> csv_fields(std::string line);
-
 /// Parses all of `text` as a finite number. On failure, throws an Error that names `what`.
 double parse_number(std::string_view text, std::string_view what);
 int64_t parse_integer(std::string_view text, std::string_view what);

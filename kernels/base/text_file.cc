@@ -6,38 +6,28 @@
 
 #include "kernels/base/error.h"
 
+// The C library's functions, as POSIX declares them. In a conda environment, <iconv.h> may be that of GNU libiconv,
+// which renames them and needs a further library.
+extern "C" {
+void* iconv_open(const char* to, const char* from);
+std::size_t iconv(void* converter, char** in, std::size_t* in_left, char** out, std::size_t* out_left);
+int iconv_close(void* converter);
+}
+
 namespace skewbench {
 namespace {
 
-/// Appends a code point in UTF-8 (RFC 3629).
-void append_utf8(std::string& text, unsigned code) {
-  constexpr unsigned kLeadBits[] = {0x00, 0xC0, 0xE0, 0xF0};
-  const int continuations = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-  text += static_cast<char>(kLeadBits[continuations] | (code >> (6 * continuations)));
-  for (int i = continuations - 1; i >= 0; --i) text += static_cast<char>(0x80 | ((code >> (6 * i)) & 0x3F));
-}
-
-/// Converts UTF-16 with a byte order mark (RFC 2781) to UTF-8 in place. Returns false if it is malformed.
+/// Converts UTF-16 with a byte order mark to UTF-8 in place. Returns false if it is malformed.
 bool convert_from_utf16(std::string& text) {
-  constexpr unsigned kHighSurrogate = 0xD800, kLowSurrogate = 0xDC00, kPayload = 0x3FF;
-  if (text.size() % 2 != 0) return false;
-  const bool is_big_endian = text[0] == '\xFE';
-  std::string converted;
-  unsigned high = 0;  // the first half of a surrogate pair
-  for (std::size_t at = 2; at < text.size(); at += 2) {
-    const unsigned char first = text[at], second = text[at + 1];
-    const unsigned unit = is_big_endian ? first * 256 + second : second * 256 + first;
-    const bool is_low = (unit & ~kPayload) == kLowSurrogate;
-    if (is_low != (high != 0)) return false;
-    if ((unit & ~kPayload) == kHighSurrogate) {
-      high = unit;
-      continue;
-    }
-    append_utf8(converted, is_low ? 0x10000 + ((high & kPayload) << 10) + (unit & kPayload) : unit);
-    high = 0;
-  }
-  text = converted;
-  return high == 0;
+  void* const converter = iconv_open("UTF-8", "UTF-16");
+  if (converter == reinterpret_cast<void*>(-1)) return false;
+  std::string converted(2 * text.size(), '\0');
+  char *in = text.data(), *out = converted.data();
+  std::size_t in_left = text.size(), out_left = converted.size();
+  iconv(converter, &in, &in_left, &out, &out_left);
+  iconv_close(converter);
+  text.assign(converted.data(), out);
+  return in_left == 0;
 }
 
 }  // namespace

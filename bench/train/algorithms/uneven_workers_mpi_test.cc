@@ -127,7 +127,7 @@ TEST(Absence, RandomIntervalsHaveTheirMeansInAnyOrderOfAsking) {
 }
 
 TEST(Absence, AFileGivesTheStepsOrNamesItsWrongLine) {
-  const Absence absence = AbsenceFile("worker,from,until\n1,8,9\n1,2,4  # sorted here\n\n2,5\n").read(3);
+  const Absence absence = AbsenceFile("worker,from,until\n1,8.0,0.9E1\n1,2,4  # sorted here\n\n2,5\n").read(3);
   std::string steps;
   for (int i = 0; i < 3; ++i)
     for (int step = 0; step < 10; ++step) steps += absence.is_absent(i, step) ? '-' : 'x';
@@ -136,6 +136,8 @@ TEST(Absence, AFileGivesTheStepsOrNamesItsWrongLine) {
   for (const auto& [text, reason] : {std::pair{"", "is empty"},
                                      {"0,1,2\n", "line 1: the first row"},
                                      {"worker,from,until\n3,1,2\n", "line 2: the worker must be from 0 to 2, not 3"},
+                                     {"worker,from,until\n0,2,#N/A\n", "line 2: in column 'until'"},
+                                     {"worker;from;until\n0;0;1.000\n", "must be an integer, not '1.000'"},
                                      {"worker,from,until\n0,4,4\n", "`from` is 4 and `until` is 4"},
                                      {"worker,from,until\n0,4,8\n0,1,5\n", "line 3: it overlaps"}})
     EXPECT_NE(refusal([&text = text] { AbsenceFile(text).read(3); }).find(reason), std::string::npos) << text;

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
-#include <fstream>
 #include <limits>
 
 #include "kernels/base/error.h"
 #include "kernels/base/names.h"
 #include "kernels/base/random.h"
+#include "kernels/base/table_file.h"
 
 namespace skewbench::train {
 namespace {
@@ -16,6 +16,16 @@ namespace {
 int64_t draw_geometric(Random& random, double mean) {
   if (mean == 1) return 1;
   return 1 + static_cast<int64_t>(std::log1p(-random.uniform()) / std::log1p(-1 / mean));
+}
+
+/// Accepts the 12.0 of pandas and the 1.2E+03 of spreadsheets, but not 1.000, which may be a thousand.
+int64_t parse_whole_cell(const std::string& cell, std::string_view what) {
+  const bool has_exponent = cell.find_first_of("eE") != cell.npos;
+  const std::size_t point = cell.find('.');
+  if (!has_exponent && (point == cell.npos || point + 4 == cell.size())) return parse_integer(cell, what);
+  const double number = parse_number(cell, what);
+  REQUIRE(number == std::floor(number) && std::fabs(number) <= 1e18, "{} must be an integer, not '{}'", what, cell);
+  return static_cast<int64_t>(number);
 }
 
 }  // namespace
@@ -57,33 +67,14 @@ void Absence::draw_interval(int worker) const {
 }
 
 void Absence::read_file(const std::string& path) {
-  const std::vector<std::string> columns = {"worker", "from", "until"};
-  std::ifstream file(path);
-  REQUIRE(file.good(), "--absence: cannot read {}", path);
-  bool has_header = false;
-  int number = 0;
-  for (std::string line; std::getline(file, line);) {
-    ++number;
-    const std::vector<std::string> fields = csv_fields(line);
-    if (fields.empty()) continue;
-    try {
-      if (has_header)
-        add_row(fields);
-      else
-        REQUIRE(fields == columns, "the first row must be worker,from,until");
-    } catch (const Error& error) {
-      fail("--absence: {}, line {}: {}", path, number, error.what());
-    }
-    has_header = true;
-  }
-  REQUIRE(has_header, "--absence: {} is empty; its first row must be worker,from,until", path);
+  read_table(path, "the absence file", {{"worker"}, {"from"}, {"until"}}, [&](const Cells& cells) { add_row(cells); });
 }
 
 void Absence::add_row(const std::vector<std::string>& fields) {
-  REQUIRE(fields.size() == 2 || fields.size() == 3, "it has {} values instead of worker,from,until", fields.size());
-  const int64_t worker = parse_integer(fields[0], "the worker"), from = parse_integer(fields[1], "the step `from`");
+  const int64_t worker = parse_whole_cell(fields[0], "the worker"),
+                from = parse_whole_cell(fields[1], "the step `from`");
   const int64_t until =
-      fields.size() == 3 ? parse_integer(fields[2], "the step `until`") : std::numeric_limits<int64_t>::max();
+      fields[2].empty() ? std::numeric_limits<int64_t>::max() : parse_whole_cell(fields[2], "the step `until`");
   REQUIRE(worker >= 0 && worker < std::ssize(intervals_), "the worker must be from 0 to {}, not {}",
           intervals_.size() - 1, worker);
   REQUIRE(from >= 0 && from < until, "the steps must satisfy 0 <= from < until, but `from` is {}{}", from,
