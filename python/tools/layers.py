@@ -46,7 +46,10 @@ IMPORTS = [
     ["launch", "pytorch worker"],
     ["results"],
     ["data"],
-    ["atomic_file file_checksum file_names hdf5_file names option_values paths spinner toml_file user_sources"],
+    [
+        "atomic_file file_checksum file_names hdf5_file names option_values paths spinner table_file toml_file "
+        "user_sources"
+    ],
 ]
 # {a folder or module of the package: its row and its group}
 PLACES = {name: (row, group) for row, groups in enumerate(IMPORTS) for group in groups for name in group.split()}

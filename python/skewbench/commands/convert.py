@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import tempfile
 from pathlib import Path
 from typing import Any
 
 import click
 
-from skewbench import Error
+from skewbench import Error, atomic_file
 from skewbench.commands.shared import Group
 from skewbench.data import published_splits
 from skewbench.data.convert import partition, reading
@@ -21,6 +20,10 @@ file_argument = click.argument("file", type=click.Path(dir_okay=False, path_type
 out_option = click.option(
     "--out", type=click.Path(path_type=Path), help="Output file. [named after FILE, in this folder]"
 )
+names_option = click.option(
+    "--merge-names/--keep-names", default=None, help="Whether names that differ in case or blanks are one. [ask]"
+)
+BANDWIDTH_UNITS = ["bit/s", "kbit/s", "Mbit/s", "Gbit/s", "B/s", "KB/s", "MB/s", "GB/s"]
 
 
 class Converter(click.Command):
@@ -33,13 +36,17 @@ class Converter(click.Command):
     def invoke(self, ctx: click.Context) -> Any:
         try:
             return super().invoke(ctx)
+        except RecursionError:
+            message = reading.TOO_DEEP
+        except MemoryError:
+            message = "it does not fit in memory"
         except Error as error:
-            message = f"cannot convert {ctx.params['file']}: {error}"
-            if isinstance(error, reading.Ambiguous):
+            message = str(error)
+            if isinstance(error, reading.Ambiguous) and error.choices:
                 message += ". Run one of:" if len(error.choices) > 1 else ". To convert it anyway, run:"
                 for options in error.choices:
                     message += "\n" + command_text(ctx.meta["typed"] + options)
-            raise Error(message) from None
+        raise Error(f"cannot convert {ctx.params['file']}: {message}")
 
 
 def _new_path(out: Path | None, file: Path, suffix: str) -> Path:
@@ -47,15 +54,6 @@ def _new_path(out: Path | None, file: Path, suffix: str) -> Path:
     if out.exists():
         raise Error(f"{out} already exists and will not be overwritten; choose another --out")
     return out
-
-
-def _write_text(out: Path, text: str) -> None:
-    """Writes atomically, because the start of an edge list is a valid one too."""
-    out.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=out.parent) as folder:
-        partial = Path(folder, out.name)
-        partial.write_text(text, encoding="utf-8")
-        partial.replace(out)
 
 
 def _report(notes: list[str], train_options: list[str]) -> None:
@@ -68,7 +66,9 @@ def _check_bandwidth(bandwidth: str) -> None:
     links = f"from,to,latency,bandwidth\na,b,1ms,{bandwidth}\n"
     try:
         programs.output("topology", "--network", "file:/dev/stdin", "--workers", 2, "--links", given=links)
-    except Error:
+    except Error as error:
+        if "/dev/stdin" not in str(error):  # the program did not start
+            raise
         raise Error(
             f"--bandwidth must be positive and have a unit, as in 1Gbit/s or 125MB/s, not '{bandwidth}'"
         ) from None
@@ -89,28 +89,23 @@ def command() -> None:
 @click.option("--header/--no-header", default=None, help="Whether the first line is a header. [from the file]")
 @click.option(
     "--format",
-    type=click.Choice(["edge-list", "matrix", "adjacency-list"]),
+    type=click.Choice(["edge-list", "matrix", "adjacency-list", "neighbour-list"]),
     help="Format of a text file. [if its shape allows only one]",
 )
+@click.option("--columns", nargs=2, metavar="FROM TO", help="Node columns of a table of edges. [from its header]")
+@names_option
 @click.option("--largest-component", is_flag=True, help="Drop the nodes outside the largest component.")
-def convert_topology(
-    file: Path,
-    out: Path | None,
-    directed: bool | None,
-    header: bool | None,
-    format: str | None,
-    largest_component: bool,
-) -> None:
+def convert_topology(file: Path, out: Path | None, **options: Any) -> None:
     """Convert a graph for --topology.
 
-    FILE is an edge list, an adjacency matrix or list, GML or GraphML, with any node labels.
+    FILE is an edge list, an adjacency matrix or list, a list of neighbours, GML or GraphML.
     """
     from skewbench.data.convert import topology  # NetworkX is slow to load
 
     out = _new_path(out, file, ".topology.txt")
     notes: list[str] = []
     with Spinner("Converting the graph"):
-        _write_text(out, topology.convert(file, directed, header, format, largest_component, notes))
+        atomic_file.write_text(out, topology.convert(file, topology.Options(**options), notes), overwrite=False)
     _report(notes, ["--model", "mlp", "--topology", f"file:{out}"])
 
 
@@ -119,38 +114,39 @@ def convert_topology(
 @out_option
 @click.option("--unit", type=click.Choice(["s", "ms", "us", "km"]), help="Latency unit; 200 km = 1 ms. [required]")
 @click.option("--round-trip/--one-way", default=None, help="Round-trip times are halved. [required]")
-@click.option("--bandwidth", metavar="RATE", help="Link bandwidth, such as 1Gbit/s. [required]")
+@click.option("--bandwidth", metavar="RATE", help="Such as 1Gbit/s, for all links. [from a column]")
+@click.option("--sites", nargs=2, metavar="FROM TO", help="Site columns of a table of links. [from its header]")
 @click.option("--column", metavar="NAME", help="Latency column of a table of links or a graph.")
+@click.option("--bandwidth-column", metavar="NAME", help="Its bandwidth column; --bandwidth fills the gaps.")
+@click.option(
+    "--bandwidth-unit", type=click.Choice(BANDWIDTH_UNITS), metavar="UNIT", help="Such as Mbit/s. [from the column]"
+)
+@click.option("--decimal-comma/--decimal-point", default=None, help="How to read 1,200. [from the other numbers]")
+@names_option
 @click.option("--header/--no-header", default=None, help="Whether a matrix starts with site names. [from the file]")
 @click.option("--shortest-paths", is_flag=True, help="Route over other sites where a link is missing.")
-def convert_network(
-    file: Path,
-    out: Path | None,
-    unit: str | None,
-    round_trip: bool | None,
-    bandwidth: str | None,
-    column: str | None,
-    header: bool | None,
-    shortest_paths: bool,
-) -> None:
+def convert_network(file: Path, out: Path | None, shortest_paths: bool, **given: Any) -> None:
     """Convert latencies for --network.
 
     FILE is a square matrix (text, JSON or NumPy), a table with a row per link, GML or GraphML.
     """
-    from skewbench.data.convert import network  # NetworkX is slow to load
+    from skewbench.data.convert import links, network  # NetworkX is slow to load
 
     out = _new_path(out, file, ".network.csv")
-    if unit is None or bandwidth is None or round_trip is None:
-        example = ([] if unit else ["--unit", "ms"]) + ([] if bandwidth else ["--bandwidth", "1Gbit/s"])
-        choices = [[*example, "--round-trip"], [*example, "--one-way"]] if round_trip is None else [example]
-        message = "it needs --unit, --bandwidth, and --round-trip or --one-way; adjust the values below"
-        raise reading.Ambiguous(message, *choices)
-    _check_bandwidth(bandwidth)
+    options = links.Options(**given)
+    if options.unit is None or options.round_trip is None:
+        example = [] if options.unit else ["--unit", "ms"]
+        if not options.bandwidth and not links.may_have_bandwidths(file):
+            example += ["--bandwidth", "1Gbit/s"]
+        choices = [[*example, "--round-trip"], [*example, "--one-way"]] if options.round_trip is None else [example]
+        raise reading.Ambiguous("it needs --unit, and --round-trip or --one-way; adjust the values below", *choices)
+    if options.bandwidth is not None:
+        _check_bandwidth(options.bandwidth)
     notes: list[str] = []
     with Spinner("Converting the latencies"):
-        graph = network.read_latencies(file, column, header, unit, round_trip, notes)
+        graph = network.read_links(file, options, notes)
         network.fill_missing_links(graph, shortest_paths, notes)
-        _write_text(out, network.links_text(graph, bandwidth, notes))
+        atomic_file.write_text(out, network.links_text(graph, options.bandwidth, notes), overwrite=False)
     _report(notes, ["--model", "mlp", "--network", f"file:{out}", "--workers", str(len(graph))])
 
 
@@ -165,6 +161,8 @@ def convert_network(
 @click.option("--one-based/--zero-based", default=None, help="The index of the first sample. [0 if it occurs]")
 @click.option("--zero-padded", is_flag=True, help="Drop the zeros at the end of each list.")
 @click.option("--allow-repeats", is_flag=True, help="Keep samples that are listed more than once.")
+@names_option
+@click.option("--renumbered-classes", is_flag=True, help="The file's labels number the dataset's classes differently.")
 @click.option("--allow-pickle", is_flag=True, help="Load pickled objects. Only for files that you trust.")
 def convert_partition(
     file: Path,
@@ -173,18 +171,18 @@ def convert_partition(
     data: Path | None,
     keys: tuple[str, ...],
     allow_pickle: bool,
-    **options: Any,
+    **given: Any,
 ) -> None:
     """Convert lists of sample indices for --skew.
 
-    FILE has a list for each client, as JSON, a Python literal, .npy, .npz or .pkl.
+    FILE has a list for each client, or a row for each sample: CSV, JSON, a Python literal, .npy, .npz or .pkl.
     """
     out = _new_path(out, file, ".partition.h5")
     notes: list[str] = []
     with Spinner("Converting the partition"):
-        content = partition.select(reading.read_object(file, allow_pickle), keys)
+        content, options = partition.read(file, allow_pickle, partition.Options(**given), notes)
         name, labels = partition.read_labels(dataset, data)
-        shards = partition.convert(content, labels, partition.Options(**options), notes)
+        shards = partition.convert(content, keys, labels, options, notes)
         published_splits.write_shards(out, shards, labels, dataset=name, spec="converted", seed=0)
     model = ["--task", "TASK.py"] if labels is None else ["--model", "mlp", "--dataset", dataset]
     folder = ["--data", str(data)] if data else []

@@ -5,16 +5,17 @@ docs/papers.md describes the format. The paper's numbers come from the CSV files
 
 from __future__ import annotations
 
-import csv
 import re
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
-from skewbench import Error, names, paths
+from skewbench import Error, names, paths, table_file
 from skewbench.papers import published_steps
 from skewbench.papers.published_steps import PublishedSteps
 from skewbench.report import metrics
 from skewbench.sweep.sweep_file import SweepFile
+from skewbench.table_file import Numbers, Table, column_key
 from skewbench.toml_file import as_list, read_toml
 
 PUBLISHED = paths.ROOT / "results/published"
@@ -31,7 +32,11 @@ FIELD_FORMS = {  # a pattern, and the same in words; each field may also be empt
     "seeds": (r"\d+", "a whole number"),
 }
 NOT_INHERITED = ("notes", "no_verdict", "run", "variant")
-PUBLISHED_RATE = re.compile(rf"\blr *[= ] *({NUMBER})(?=[;, ]|$)")  # in `hyperparams`: "lr=0.1" or "lr 0.1"
+NUMERIC_FIELDS = ("workers", "skew_value", "value", "std", "seeds", "epochs")  # or text, unless FIELD_FORMS has them
+# In `hyperparams`: "lr=0.1" or "lr 0.1". The value runs to the next word, so that none of it is overlooked.
+PUBLISHED_RATE = re.compile(
+    r"(?i)\b(?:lr|learning[ _]rate)[\s=:]*(?:of |is )?((?![a-z_]|-[a-z])[^\s;]+(?:\s+(?:[x×*e] ?)?[-\d][^\s;]*)*)"
+)
 
 
 @dataclass(eq=False)
@@ -134,23 +139,59 @@ def read_csv(path: Path) -> list[dict[str, str]]:
 
     Raises Error for a malformed row.
     """
-    with open(path, newline="", encoding="utf-8-sig") as file:
-        reader = csv.DictReader(file)
-        if reader.fieldnames != CSV_HEADER.split(","):
-            raise Error(f"{path} does not have the header of a published table")
-        rows = []
-        for row in reader:
-            _check_row(row, f"{path}, line {reader.line_num}")
-            rows.append(row)
-        return rows
+    try:
+        table, positions = _find_table(table_file.decode(path.read_bytes()).replace("\N{NO-BREAK SPACE}", " "))
+        for row in table.rows:
+            if len(row) <= max(positions.values()):  # a missing comma would move a number to another column
+                raise Error(f"line {row.line} has {len(row)} of the {len(table.header)} values of the header")
+        numbers = Numbers(cell for field in NUMERIC_FIELDS for cell in table.cells(positions[field]))
+        columns = [table.parsed(index, partial(_parse_field, field, numbers)) for field, index in positions.items()]
+    except Error as error:
+        raise Error(f"{path}, {error}") from None
+    return [dict(zip(positions, cells)) for cells in zip(*columns)]
 
 
-def _check_row(row: dict, where: str) -> None:
-    if None in row or None in row.values():  # how DictReader marks surplus and missing fields
-        raise Error(f"{where} does not have the {CSV_HEADER.count(',') + 1} fields of the header")
-    for field, (pattern, words) in FIELD_FORMS.items():
-        if row[field] and not re.fullmatch(pattern, row[field]):
-            raise Error(f"{where}: {field} must be {words}, not '{row[field]}'")
+def _find_table(text: str) -> tuple[Table, dict[str, int]]:
+    """Returns the table, and the position of each field."""
+    rows = list(table_file.read_rows(text, has_trailing_comments=False))
+    fields = {column_key(field): field for field in CSV_HEADER.split(",")}
+    table = Table.below(rows, lambda row: 2 * len(fields.keys() & set(map(column_key, row))) > len(fields))
+    if not table:
+        raise Error(f"no line is the header {CSV_HEADER}")
+    positions = {field: index for field in fields.values() if (index := table.index(field)) is not None}
+    if len(positions) < len(fields):
+        raise Error(f"the header lacks {names.first_few(field for field in fields.values() if field not in positions)}")
+    table.reject_totals()
+    return table, positions
+
+
+def _parse_field(field: str, numbers: Numbers, cell: str) -> str:
+    if field == "hyperparams":
+        _rate_in(cell)
+    text = numbers.plain(cell) if field in NUMERIC_FIELDS else cell
+    if not text or field not in FIELD_FORMS:
+        return text
+    text = text.lower()
+    if field == "seeds" and re.fullmatch(NUMBER, text) and float(text).is_integer():
+        text = str(int(float(text)))
+    pattern, words = FIELD_FORMS[field]
+    if not re.fullmatch(pattern, text):
+        raise Error(f"it must be {words}, not '{cell}'")
+    return text
+
+
+def _rate_in(hyperparams: str) -> str | None:
+    """Returns the learning rate, or None for none, one per seed or a formula. Raises Error if it is malformed."""
+    rates = set()
+    for typed in PUBLISHED_RATE.findall(hyperparams):
+        text = Numbers([]).plain(re.sub(r"(?i)[,.)]+$|,[a-z_]{2}.*", "", typed)).lower()
+        if re.fullmatch(NUMBER, text) and not text.startswith("-"):
+            rates.add(text)
+        elif re.search(r"[\d#]", text) and not re.fullmatch(rf"{NUMBER}((\|{NUMBER})+|\*[a-z]{{2}}.*)", text):
+            raise Error(f"the learning rate must be one number, as in lr=0.4, not '{typed}'")
+    if len(rates) > 1:
+        raise Error(f"it has several learning rates: {names.first_few(sorted(rates))}")
+    return rates.pop() if rates else None
 
 
 def load_table(name: str) -> PublishedTable:
@@ -215,10 +256,17 @@ def select(numbers: list[dict], wanted: dict, where: str) -> dict[str, str]:
         if key == "hyperparams":
             numbers = [number for number in numbers if value in number[key]]
         else:
-            numbers = [number for number in numbers if value == number[key]]
+            numbers = [number for number in numbers if _is_same(value, number[key])]
     if len(numbers) != 1:
         raise Error(f"{where}: {len(numbers)} published numbers match instead of one")
     return numbers[0]
+
+
+def _is_same(wanted: str, cell: str) -> bool:
+    """A spreadsheet saves 1.0 as 1."""
+    if all(re.fullmatch(NUMBER, str(text).lower()) for text in (wanted, cell)):
+        return float(wanted) == float(cell)
+    return str(wanted).casefold() == cell.casefold()
 
 
 def _make_cell(content: dict, row: dict, column: dict, number: dict) -> PublishedCell:
@@ -263,8 +311,7 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
 
 def _published_rate(number: dict, stated_rate: str | None) -> str | None:
     """Returns the learning rate in a row of the CSV, or else the one that the table's file states."""
-    match = PUBLISHED_RATE.search(number.get("hyperparams", ""))
-    return match[1] if match else stated_rate
+    return _rate_in(number.get("hyperparams", "")) or stated_rate
 
 
 def sweep_files(name: str, smoke: bool = False, variant: str = "") -> list[SweepFile]:

@@ -309,7 +309,7 @@ def test_the_file_names_of_leaf_must_match_the_labels():
         ("network", "0 1 2\n0 3\n0\n", PINGS, "row 1 has 2 values, in a matrix of 3 rows"),
         ("network", "0 1 2\n1 0 3\n", PINGS, "row 0 has 3 values"),
         ("network", "0 1 20\n0 2 30\n1 2 40\n", PINGS, "a matrix or links"),
-        ("network", ",a,b\na,0,1s\nb,1,0\n", PINGS, "'1s', not a number of ms"),
+        ("network", ",a,b\na,0,1h\nb,1,0\n", PINGS, "'1h', not a number of ms"),
         ("network", "0 1\n1 0\n", f"{PINGS} --bandwidth 100", "not '100'"),
         ("partition", "[[0], [40]]", "", "index 40, but the dataset has 40 training samples$"),
         ("network", "0 2 lost\n2 0 4\nlost 4 0\n", PINGS, "'lost', not a number"),
@@ -323,7 +323,8 @@ def test_the_file_names_of_leaf_must_match_the_labels():
         ("partition", "[[0, 1, 2], [2, 3]]", "", "--allow-repeats"),
         ("partition", "[[0], [1]]", "--clients (", "not a regular expression"),
         ("partition", "[[0], [1]]", "--columns a b", "must name two columns"),
-        ("network", "a,b,rtt\nx,y,1\nx,z,6\n", PINGS, "needs a header and --column"),
+        ("network", "a,b,rtt\nx,y,1\nx,z,6\n", PINGS, "--sites a b"),
+        ("network", "a,b,t\nx,y,1\nx,z,6\n", PINGS, "needs a header and --column"),
         ("partition", "[3, 1, 2]", "", "one list of 3 values"),
     ],
 )

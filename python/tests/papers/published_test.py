@@ -1,6 +1,7 @@
 """Tests the files of published numbers, the tables that select from them, and the sweeps that tables make."""
 
 import collections
+import csv
 import math
 import re
 
@@ -65,7 +66,9 @@ def fill_in(tmp_path, monkeypatch):
     return fill
 
 
-@pytest.mark.parametrize("rate", ["lr=0.4", "lr = 0.4", "lr 0.4", '"lr=0.4, momentum=0"'])
+@pytest.mark.parametrize(
+    "rate", ["lr=0.4", "lr = 0.4", "lr 0.4", '"lr=0.4, momentum=0"', '"lr=0,4"', "LR: 0.4", "(learning rate 0.4)"]
+)
 def test_a_user_fills_in_a_number_and_its_learning_rate(fill_in, rate):
     empty = fill_in(",accuracy,,,,,,")
     assert (empty.is_in_paper, empty.published, empty.rate, empty.is_rate_assumed) == (True, {}, "0.8", True)
@@ -82,6 +85,30 @@ def test_a_number_from_one_seed_counts_as_exact(fill_in):
 def test_a_malformed_number_is_refused_with_its_line(fill_in, fields):
     with pytest.raises(Error, match="qgm_cifar10.csv, line 2"):
         fill_in(f",accuracy,{fields}")
+
+
+@pytest.mark.parametrize(
+    "rate", ["lr=1,600", "lr=0.1,0.2", "lr=4 x 10^-1", "lr=0.4x", "lr=#N/A", "lr=1; lr=2", "#REF!"]
+)
+def test_a_malformed_learning_rate_is_refused_with_its_cell(fill_in, rate):
+    with pytest.raises(Error, match="line 2, column 'hyperparams'"):
+        fill_in(f'"{rate}",accuracy,12.3,,,,,')
+
+
+@pytest.mark.parametrize("delimiter, encoding", [(";", "utf-8-sig"), ("\t", "utf-16")])
+def test_a_table_from_a_spreadsheet_has_the_same_cells(tmp_path, monkeypatch, delimiter, encoding):
+    def cells():
+        return [(cell.name, cell.published, cell.rate) for cell in published.load_table("relaysum-table2").cells]
+
+    clean = cells()
+    with open(published.PUBLISHED / "relaysum_cifar10_tables.csv", newline="") as file:
+        header, *rows = csv.reader(file)
+    rows = [[re.sub(r"^(\d+)\.(\d+)$", r"\1,\2", cell) for cell in row] for row in rows]
+    rows = [["note", *reversed([name.title() for name in header])], *(["x", *reversed(row)] for row in rows)]
+    with open(tmp_path / "relaysum_cifar10_tables.csv", "w", newline="", encoding=encoding) as file:
+        csv.writer(file, delimiter=delimiter).writerows([["Table 2, by hand"], [], *rows])
+    monkeypatch.setattr(published, "PUBLISHED", tmp_path)
+    assert cells() == clean
 
 
 def test_another_header_is_refused(tmp_path):

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import ast
 import bz2
-import codecs
 import collections
-import csv
 import gzip
 import io
 import json
 import re
+import unicodedata
 import zlib
 from collections.abc import Iterable
 from pathlib import Path
@@ -18,15 +17,15 @@ from typing import Any
 
 import numpy as np
 
-from skewbench import Error
+from skewbench import Error, table_file
 from skewbench.names import first_few
+from skewbench.table_file import Row, is_number
 
 NO_VALUE = ("", "-", "--", "–", "—", "na", "n/a", "none", "null", "*", "?", "timeout")
 ARRAY_SUFFIXES = (".npy", ".npz", ".pkl", ".pickle")
-ENDPOINT_COLUMNS = (["source", "target"], ["source", "destination"], ["from", "to"], ["src", "dst"])
-ENCLOSED = r'"[^"]*"|\([^)]*\)|\{.*\}'  # a quoted name, or a tuple or the edge attributes of NetworkX
-
-Entry = tuple[str, str, Any]  # sender, receiver and value, as the file has them
+MAX_WORKERS = 65536  # kMaxWorkers of comm/topology/topology.h
+MAX_DEPTH = 100  # of nested lists and dictionaries
+TOO_DEEP = f"it is nested more deeply than the limit of {MAX_DEPTH} levels"
 
 
 class Ambiguous(Error):
@@ -37,18 +36,40 @@ class Ambiguous(Error):
         self.choices = choices
 
 
+class NotAnObject(Error):
+    """A text file that is neither JSON nor a Python literal."""
+
+
 def repeated(values: Iterable) -> list:
     """Returns the values that occur more than once."""
     return [value for value, count in collections.Counter(values).items() if count > 1]
 
 
-def is_number(text: str) -> bool:
-    """Returns whether float() accepts the text."""
-    try:
-        float(text)
-    except ValueError:
-        return False
-    return True
+def check_count(count: int, limit: int, kind: str) -> None:
+    """Raises Error if a file has, or claims to have, too many nodes, sites or clients."""
+    if count > limit:
+        raise Error(f"it has more {kind} than the limit of {limit:,}")
+
+
+def name_key(name: str) -> str:
+    """Returns what the spellings of a name share, whatever their letter case, blanks and final full stop."""
+    return re.sub(r"\s|\.$", "", unicodedata.normalize("NFKC", name).casefold())
+
+
+def merged_spellings(names: Iterable[str], merge: bool | None, notes: list[str]) -> dict[str, str]:
+    """Returns the first spelling of each name that has several. Raises Ambiguous unless `merge` decides."""
+    first: dict[str, str] = {}
+    merged = {}
+    for name in dict.fromkeys(names):
+        if merge is not False and first.setdefault(name_key(name), name) != name:
+            merged[name] = first[name_key(name)]
+    visible = [pair for pair in merged.items() if len({unicodedata.normalize("NFC", name) for name in pair}) > 1]
+    pairs = first_few(f"{kept!r} and {other!r}" for other, kept in visible)
+    if visible and not merge:
+        raise Ambiguous(f"{pairs} may be the same; if they are not, pass --keep-names", ["--merge-names"])
+    if visible:
+        notes.append(f"Merged the spellings {pairs}.")
+    return merged
 
 
 def plain_name(cell: str) -> str:
@@ -56,6 +77,11 @@ def plain_name(cell: str) -> str:
     if re.fullmatch(r"\d\.\d+e\+\d\d|\d+\.0+", cell) and float(cell).is_integer():
         return str(int(float(cell)))
     return cell
+
+
+def read_name(cell: str) -> str:
+    """Returns the name of a node, site or client. Raises Error for an empty cell or a spreadsheet's error."""
+    return plain_name(table_file.required(cell))
 
 
 def name_pattern(name: str) -> str:
@@ -83,6 +109,11 @@ def uncompressed(path: Path) -> Path:
     return path.with_suffix("") if path.suffix in (".gz", ".bz2") else path
 
 
+def suffix(path: Path) -> str:
+    """Returns the suffix before .gz or .bz2, in lower case."""
+    return uncompressed(path).suffix.lower()
+
+
 def read_bytes(path: Path) -> bytes:
     """Returns a file's content, decompressed."""
     content = path.read_bytes()
@@ -95,125 +126,53 @@ def read_bytes(path: Path) -> bytes:
 
 
 def read_text(path: Path) -> str:
-    """Reads UTF-8, UTF-16 or Latin-1."""
-    content = read_bytes(path)
-    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return content.decode("utf-16", errors="replace")
-    if b"\0" in content:
-        raise Error("it is not a text file")
-    try:
-        return content.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        return content.decode("latin-1")
+    """Returns a file's text, decompressed."""
+    return table_file.decode(read_bytes(path))
 
 
-def table_rows(text: str) -> list[list[str]]:
-    """Splits lines at tabs, semicolons, commas or blanks. Skips comments, and a last column that is empty."""
-    lines = [re.sub(r"^\s*[#%].*|\s#\s.*", "", line) for line in text.splitlines()]
-    lines = [line for line in lines if line.strip("\t;, ")]
-    if not lines:
+def without_empty_columns(rows: list[Row]) -> list[Row]:
+    """Drops the empty columns to the right of a table, and to the left of one with names. Raises Error."""
+    if not rows:
         raise Error("it has no data")
-    last_line = re.sub(ENCLOSED, "x", lines[-1]).strip()
-    delimiters = [delimiter for delimiter in "\t;," if delimiter in last_line]
-    rows = []
-    for line in lines:
-        words = line.partition("#")[0].split()
-        if re.search(r"\d +[\d#]", line) and all(map(is_number, words)):  # whatever separates the other lines
-            cells = words
-        elif delimiters:
-            cells = next(csv.reader([line], delimiter=delimiters[0], skipinitialspace=True))
-            if delimiters[0] == ";":  # as spreadsheets with decimal commas write it
-                cells = [re.sub(r"^(\d+),(\d+)$", r"\1.\2", cell) for cell in cells]
-        else:
-            cells = re.findall(rf"{ENCLOSED}|\S+", line)
-        rows.append([cell.strip().strip('"') for cell in cells])
-    if all(len(row) > 1 and not row[-1] for row in rows):
-        return [row[:-1] for row in rows]
+    while not any(row[-1] for row in rows):
+        for row in rows:
+            row.pop()
+    while not any(row[0] for row in rows) and not any(is_number(row[1]) for row in rows):
+        for row in rows:
+            row.pop(0)
     return rows
 
 
-def names_endpoints(row: list[str]) -> bool:
-    """Returns whether a row is the header of a table of edges, with columns such as source and target."""
-    return any(set(names) <= {cell.lower() for cell in row} for names in ENDPOINT_COLUMNS)
-
-
-def with_endpoints_first(rows: list[list[str]]) -> list[list[str]]:
-    """Moves columns such as source and target to the front, if the first row names them."""
-    header = [cell.lower() for cell in rows[0]]
-    for names in ENDPOINT_COLUMNS:
-        if set(names) <= set(header):
-            order = [header.index(name) for name in names]
-            order += [column for column in range(len(header)) if column not in order]
-            padding = [""] * len(header)
-            return [[(row + padding)[column] for column in order] + row[len(header) :] for row in rows]
-    return rows
-
-
-def matrix_entries(rows: list[list[str]], has_header: bool | None) -> tuple[list[str], list[Entry]]:
-    """Returns the names of the rows of a square matrix or of its lower triangle, and all its entries.
-
-    The first row and column may hold the names; otherwise they are numbers. None reads `has_header` from the first row.
-    Raises Ambiguous if that could be numeric names, and Error for another shape.
-    """
-    rows = [list(map(plain_name, row)) for row in rows]
-    if has_header is None:
-        has_header = _starts_with_names(rows)
-    header, body = (rows[0], rows[1:]) if has_header else ([], rows)
-    size = len(body)
-    if has_header and len(header) not in (size, size + 1):
-        raise Error(f"it has {size} rows below {len(header)} column names")
-    receivers = header[-size:] or [str(number) for number in range(size)]
-    senders = receivers
-    is_wider = has_header and (len(header) > size or any(any(row[size:]) for row in body))
-    has_row_names = is_wider or _are_names([row[0] for row in body])
-    if has_row_names:
-        senders = [row[0] for row in body]
-        body = [row[1:] for row in body]
-        if not has_header:
-            receivers = senders
-    if repeated(senders):
-        raise Error(f"it has several rows for {first_few(repeated(senders))}")
-    if set(senders) != set(receivers):
-        raise Error(f"only a row or only a column is named {first_few(sorted(set(senders) ^ set(receivers)))}")
-    is_triangle = not any(any(row[index + 1 :]) for index, row in enumerate(body))
-    if is_triangle and not has_row_names and is_number(body[0][0]) and float(body[0][0]) > 0:
-        raise Error("its triangle may or may not include the diagonal, so each row must start with a name")
-    entries = []
-    for index, (sender, row) in enumerate(zip(senders, body)):
-        if any(row[size:]) or len(row) < (index if is_triangle else size):
-            raise Error(f"row {sender} has {len(row)} values, in a matrix of {size} rows")
-        entries += [(sender, receiver, cell) for receiver, cell in zip(receivers, row)]
-    return senders, entries
-
-
-def _are_names(cells: list[str]) -> bool:
-    values = [re.sub(r"[mu]?s$", "", cell) for cell in cells if cell.lower() not in NO_VALUE]
-    return bool(values) and not any(map(is_number, values))
-
-
-def _starts_with_names(rows: list[list[str]]) -> bool:
-    """The first row of a symmetric matrix equals its first column, as numeric names do. Raises Ambiguous for both."""
-    (_, *names), *body = rows
-    if _are_names(names):
-        return True
-    if rows[0] == [str(column) for column in range(len(body))]:  # as pandas writes a matrix without its index
-        raise Ambiguous("its first row may number its columns", ["--header"])
-    if len(names) > 1 and not repeated(names) and all(map(str.isdecimal, names)):
-        if sorted(names) == sorted(row[0] for row in body):
-            message = f"its first row and column ({first_few(names)}) may be names or values"
-            raise Ambiguous(message, ["--header"], ["--no-header"])
-    return False
+def without_title(rows: list[Row], notes: list[str]) -> list[Row]:
+    """Drops a title, and reports it."""
+    body = table_file.without_title(rows)
+    if len(body) < len(rows):
+        notes.append(f"Skipped the title '{' '.join(rows[0].filled):.60}'.")
+    return without_empty_columns(body)
 
 
 def read_object(path: Path, allow_pickle: bool = False) -> Any:
     """Reads JSON, a Python literal, a NumPy file or a pickle. Arrays, tuples and sets become lists."""
-    if uncompressed(path).suffix in ARRAY_SUFFIXES:
+    content = _load_object(path, allow_pickle)
+    level = [content] if isinstance(content, (list, dict)) else []
+    for _ in range(MAX_DEPTH):
+        containers = (value.values() if isinstance(value, dict) else value for value in level)
+        level = [item for items in containers for item in items if type(item) in (list, dict)]
+    if level:
+        raise Error(TOO_DEEP)
+    return content
+
+
+def _load_object(path: Path, allow_pickle: bool) -> Any:
+    if suffix(path) in ARRAY_SUFFIXES:
         return _as_builtin(_read_arrays(path, allow_pickle))
     text = read_text(path).strip()
     try:
         return json.loads(text, object_pairs_hook=_with_unique_keys)
     except json.JSONDecodeError as error:
         reason = str(error)
+    except ValueError:
+        raise Error("it has a number with thousands of digits") from None
     try:
         tree = ast.parse(re.sub(r"\bnp\.u?int\d+\(", "(", text), mode="eval")  # as NumPy 2 prints them
         for node in ast.walk(tree):
@@ -221,7 +180,7 @@ def read_object(path: Path, allow_pickle: bool = False) -> Any:
                 _with_unique_keys([(ast.literal_eval(key), None) for key in node.keys if key is not None])
         return _as_builtin(ast.literal_eval(tree))
     except (ValueError, SyntaxError, TypeError):
-        raise Error(f"it is neither JSON nor a Python literal ({reason})") from None
+        raise NotAnObject(f"it is neither JSON nor a Python literal ({reason})") from None
 
 
 def _read_arrays(path: Path, allow_pickle: bool) -> Any:
