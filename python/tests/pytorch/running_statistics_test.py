@@ -27,4 +27,4 @@ def test_the_slowest_running_statistic_is_found(momentum, decay):
 def test_sampled_workers_with_a_slow_batch_norm_get_the_warning():
     options = dict(workers=2, ranks=1, batch=4, epochs="200steps", eval_every="200steps", progress=False)
     with pytest.warns(UserWarning, match=r"2 of 2 workers trained on fewer than 5[23]\d batches"):
-        skewbench.train(task_with(0.01), algorithm="fedavg:every=2,fraction=0.5", **options)
+        skewbench.train(task_with(0.01), algorithm="fedavg:every=2,fraction=0.5", running_stats="local", **options)

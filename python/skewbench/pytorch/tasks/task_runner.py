@@ -361,7 +361,11 @@ class TaskRunner(ModelRunner):
         self._flat.bind(x, copy=False)
         same_loss = self._forward(same_samples, is_training=True).loss.item()
         self._flat.release()
-        self._flat.require_same_results([loss], [same_loss])
+        try:
+            self._flat.require_same_results([loss], [same_loss])
+        except Error:
+            self.check()  # its message is more precise, if it applies
+            raise
         return loss
 
     def _train_and_check(
