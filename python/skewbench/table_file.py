@@ -71,7 +71,8 @@ def column_key(name: str) -> str:
 
 def delimiter_of(text: str) -> str | None:
     """Returns the tab, semicolon or comma that most lines have, or None if blanks separate the cells."""
-    data = (line for line in io.StringIO(text) if line.strip("\t;, \n") and not COMMENT_LINE.match(line))
+    every_line = (match[0] for match in re.finditer(".+", text))
+    data = (line for line in every_line if line.strip("\t;, \n") and not COMMENT_LINE.match(line))
     lines = [re.sub(rf"{ENCLOSED}|\s#\s.*", "x", line).strip() for line in itertools.islice(data, SAMPLED_LINES)]
     lines = [re.sub(r"(?<=\d),(?=\d)", ".", line) if re.search("[;\t]", line) else line for line in lines]
     counts = {delimiter: sum(delimiter in line for line in lines) for delimiter in "\t;,"}

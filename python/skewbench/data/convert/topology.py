@@ -67,7 +67,7 @@ def read_graph_format(path: Path) -> networkx.Graph | None:
     try:
         if "<graphml" in text:
             return networkx.read_graphml(io.BytesIO(reading.read_bytes(path)))
-        if GML_START.search(text):
+        if "graph" in text and GML_START.search(text):  # the first test is much faster
             return _parse_gml(text)
     except (networkx.NetworkXError, SyntaxError, ValueError, KeyError) as error:
         raise Error(f"NetworkX cannot read it: {error}") from None
