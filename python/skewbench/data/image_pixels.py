@@ -5,12 +5,14 @@ from __future__ import annotations
 import contextlib
 import zipfile
 import zlib
+from collections.abc import Iterator
 from pathlib import Path
 
 import numpy as np
-from PIL import ExifTags, Image
+from PIL import ExifTags, Image, ImageFile
 
 from skewbench import Error
+from skewbench.data.bit_depth import Range, has_16_bits, read_16_bits, used_range
 
 SUFFIXES = {".jpg", ".jpeg", ".jpe", ".jfif", ".png", ".bmp", ".gif", ".ppm", ".pgm", ".tif", ".tiff", ".webp"}
 FORMATS = ("JPEG", "PNG", "BMP", "GIF", "PPM", "TIFF", "WEBP")
@@ -28,11 +30,28 @@ UPRIGHT = {
 Image.MAX_IMAGE_PIXELS = 1 << 27  # Pillow rejects images of over twice this size
 
 
-def read_image(path: Path) -> tuple[Image.Image, list[str]]:
-    """Returns the upright RGB image and the changes made to it. The content decides the format, not the name."""
+def read_image(path: Path, scale: Range) -> tuple[Image.Image, list[str]]:
+    """Returns the upright RGB image and the changes made to it. `scale` applies if it has 16 bits."""
+    with _open(path) as image:
+        return _upright_rgb(image, scale)
+
+
+def read_range(path: Path) -> Range | None:
+    """Returns the values that a 16-bit image uses. Returns None for others, and for what read_image() rejects."""
+    with contextlib.suppress(Error), _open(path) as image:
+        if has_16_bits(image):
+            return used_range(read_16_bits(image))
+    return None
+
+
+@contextlib.contextmanager
+def _open(path: Path) -> Iterator[ImageFile.ImageFile]:
+    """The content decides the format, not the name. Failures to decode, also within the block, raise Error."""
     try:
         with Image.open(path, formats=FORMATS) as image:
-            return _upright_rgb(image)
+            if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
+                raise ValueError("signed, 32-bit and floating-point pixels have no standard range")
+            yield image
     except Image.UnidentifiedImageError:
         raise Error(f"{path} is damaged or in none of the formats {', '.join(FORMATS)}") from None
     except MemoryError:
@@ -41,7 +60,9 @@ def read_image(path: Path) -> tuple[Image.Image, list[str]]:
         raise Error(f"{path} cannot be read: {getattr(error, 'strerror', None) or error}") from None
 
 
-def _upright_rgb(image: Image.Image) -> tuple[Image.Image, list[str]]:
+def _upright_rgb(file: ImageFile.ImageFile, scale: Range) -> tuple[Image.Image, list[str]]:
+    pixels = read_16_bits(file) if has_16_bits(file) else None
+    image: Image.Image = file
     image.load()
     changes = []
     transposition = None
@@ -50,14 +71,9 @@ def _upright_rgb(image: Image.Image) -> tuple[Image.Image, list[str]]:
     has_alpha = image.mode in ("RGBA", "LA", "PA") or getattr(image.palette, "mode", "") == "RGBA"
     if has_alpha or "transparency" in image.info:
         changes.append("read without their transparency")
-    if image.mode == "F" or (image.mode == "I" and image.format == "TIFF"):
-        raise ValueError("signed, 32-bit and floating-point pixels have no standard range")
-    if image.mode.startswith("I"):  # convert() would clip; for 16-bit colour, Pillow itself keeps the high byte
-        pixels = (np.asarray(image) >> 8).astype(np.uint8)
-        image = Image.fromarray(pixels)
-        changes.append("scaled from 16-bit grey to 8 bits")
-        if 0 < pixels.max() < 16:
-            changes.append("left nearly black as a result, since they use at most 12 of the 16 bits")
+    if pixels is not None:
+        image = Image.fromarray(scale.to_8_bits(pixels))
+        changes.append(f"scaled to 8 bits, with {scale.low} as black and {scale.high} as white")
     image = image.convert("RGB")
     if transposition is not None:
         image = image.transpose(transposition)

@@ -14,22 +14,25 @@ import signal
 import sys
 import time
 import warnings
-from collections.abc import Generator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import numpy as np
 from rich.progress import MofNCompleteColumn, Progress
 
 from skewbench import Error
+from skewbench.data.bit_depth import Range, common_scale
 from skewbench.data.image_folder import ImageFolder, LabelledImage
-from skewbench.data.image_pixels import archive_images, fit, read_image
+from skewbench.data.image_pixels import archive_images, fit, read_image, read_range
 from skewbench.data.partial_file import PartialFile, Slot, digest, resume, write_at
 
 # An interruption loses at most this much work.
 COMMIT_IMAGES = 512
 COMMIT_SECONDS = 5
+
+Result = TypeVar("Result")
 
 
 @dataclass
@@ -58,16 +61,13 @@ def prepare(conversion: Conversion) -> None:
     warnings.filterwarnings("ignore", module="PIL")
     folder = ImageFolder(conversion.folder, conversion.resize)
     print(*folder.summary(), sep="\n", flush=True)
-    keys = _source_keys(folder, conversion)
+    with _reporting_lack_of_memory(conversion):
+        scale, scaled_paths = _find_scale(folder, conversion)
+    keys = _source_keys(folder, conversion, scale, scaled_paths)
     path = Path(f"{out}.partial")
     with resume(path, folder, (conversion.resize, conversion.size), keys) as partial:
-        try:
-            unreadable = _fill(partial, folder.train + folder.test, keys, conversion)
-        except (MemoryError, concurrent.futures.BrokenExecutor):
-            raise Error(
-                f"a process was killed or ran out of memory with --threads {conversion.threads}; "
-                "the same command resumes, with any --threads"
-            ) from None
+        with _reporting_lack_of_memory(conversion):
+            unreadable = _fill(partial, folder.train + folder.test, keys, conversion, scale)
         if unreadable and not conversion.grey:
             raise Error(
                 f"{unreadable} of {len(keys)} images cannot be read: replace or remove them or add --grey, then resume"
@@ -82,27 +82,53 @@ def _require_absent(path: Path) -> None:
         raise Error(f"{path} already exists and will not be overwritten")
 
 
-def _source_keys(folder: ImageFolder, conversion: Conversion) -> list[int]:
-    """Returns a key for each image, which changes with its file and with the requested sizes."""
+@contextlib.contextmanager
+def _reporting_lack_of_memory(conversion: Conversion) -> Iterator[None]:
+    try:
+        yield
+    except (MemoryError, concurrent.futures.BrokenExecutor):
+        raise Error(
+            f"a process was killed or ran out of memory with --threads {conversion.threads}; "
+            "the same command resumes, with any --threads"
+        ) from None
+
+
+def _find_scale(folder: ImageFolder, conversion: Conversion) -> tuple[Range, set[str]]:
+    """Returns the scale of the 16-bit images, and their paths. Of other images it reads only the header."""
+    paths = [sample.path for sample in folder.train + folder.test if sample.index is None]
+    with contextlib.closing(_map(read_range, [folder.root / path for path in paths], conversion.threads)) as ranges:
+        used = {path: each for path, each in zip(paths, ranges) if each}
+    return common_scale(list(used.values()), len(paths)), set(used)
+
+
+def _source_keys(folder: ImageFolder, conversion: Conversion, scale: Range, scaled_paths: set[str]) -> list[int]:
+    """Returns a key for each image, which changes with its file, the requested sizes and the scale that it gets."""
     cached_stat = functools.lru_cache(1)(lambda path: os.stat(folder.root / path))  # an archive holds many images
     keys = []
     for samples, side in ((folder.train, conversion.resize), (folder.test, conversion.size)):
         for sample in samples:
             status = cached_stat(sample.path)
-            keys.append(digest(sample.path, sample.index, status.st_size, status.st_mtime_ns, conversion.resize, side))
+            source = (sample.path, sample.index, status.st_size, status.st_mtime_ns, conversion.resize, side)
+            keys.append(digest(*source, *scale) if sample.path in scaled_paths else digest(*source))
     return keys
 
 
-def _fill(partial: PartialFile, samples: list[LabelledImage], keys: list[int], conversion: Conversion) -> int:
+def _fill(
+    partial: PartialFile, samples: list[LabelledImage], keys: list[int], conversion: Conversion, scale: Range
+) -> int:
     """Converts the missing images and shows the progress. Returns the number of unreadable ones."""
     missing = np.flatnonzero(partial.keys != np.array(keys, np.uint64)).tolist()
     present = len(samples) - len(missing)
     if present:
         print(f"{present} images are already converted", flush=True)
     partial.commit({number: 0 for number in missing if partial.keys[number]})  # their files have changed
-    convert = _convert_files if samples[0].index is None else _convert_archives
     work = [(samples[number], partial.slot(number)) for number in missing]
-    results = convert(partial.descriptor, conversion, work)
+    if samples[0].index is None:
+        results = _map(
+            functools.partial(_convert_file, partial.descriptor, conversion, scale), work, conversion.threads
+        )
+    else:
+        results = _convert_archives(partial.descriptor, conversion, work)
 
     unreadable = 0
     changes: collections.Counter[str] = collections.Counter()
@@ -131,11 +157,9 @@ def _fill(partial: PartialFile, samples: list[LabelledImage], keys: list[int], c
     return unreadable
 
 
-def _convert_files(
-    descriptor: int, conversion: Conversion, work: list[tuple[LabelledImage, Slot]]
-) -> Generator[Converted, None, None]:
-    """Converts in order. It uses processes, because small images spend much of their time in the interpreter."""
-    count = max(1, min(conversion.threads, len(work)))
+def _map(function: Callable[..., Result], work: Sequence, threads: int) -> Generator[Result, None, None]:
+    """Yields in order. It uses processes, because small images spend much of their time in the interpreter."""
+    count = max(1, min(threads, len(work)))
     pool: concurrent.futures.Executor
     try:
         context = multiprocessing.get_context("fork")
@@ -144,16 +168,16 @@ def _convert_files(
         pool = concurrent.futures.ThreadPoolExecutor(count)
     chunk = min(32, 1 + len(work) // (16 * count))
     try:
-        yield from pool.map(functools.partial(_convert_file, descriptor, conversion), work, chunksize=chunk)
+        yield from pool.map(function, work, chunksize=chunk)
     finally:
         pool.shutdown(cancel_futures=True)
 
 
-def _convert_file(descriptor: int, conversion: Conversion, item: tuple[LabelledImage, Slot]) -> Converted:
+def _convert_file(descriptor: int, conversion: Conversion, scale: Range, item: tuple[LabelledImage, Slot]) -> Converted:
     """Writes one image, or grey if it cannot be read."""
     sample, slot = item
     try:
-        image, changes = read_image(conversion.folder / sample.path)
+        image, changes = read_image(conversion.folder / sample.path, scale)
     except Error as error:
         write_at(descriptor, b"\x80" * slot.bytes, slot.offset)
         return Converted(str(error), [])

@@ -240,12 +240,68 @@ def test_other_annotation_encodings_and_folder_names(encoding, capsys):
     assert read("test/labels").tolist() == [1, 0]
 
 
-def test_longer_split_names_an_untested_class_and_12_bit_images(capsys):
+def test_longer_split_names_and_an_untested_class(capsys):
     for name in ("seg_train/a", "seg_train/b", "seg_test/a"):
-        add(f"{name}/0.png", Image.fromarray(np.full((8, 8), 4095, np.uint16)))
+        add(f"{name}/0.png")
     convert()
-    expected = "(?s)classes: a, b\n.*no test image .* such as b.*3 images were left nearly black"
+    expected = "(?s)classes: a, b\n.*no test image .* such as b"
     assert re.search(expected, capsys.readouterr().out)
+
+
+def add_16_bits(name, pixels):
+    """Writes [8, 8, channels] without Pillow, which cannot save 16-bit colour."""
+    channels, stored = pixels.shape[2], pixels.astype(">u2")
+    if name.endswith(".png"):
+        header = struct.pack(">IIBB3x", 8, 8, 16, {1: 0, 2: 4, 3: 2, 4: 6}[channels])
+        left = np.pad(stored, ((0, 0), (1, 0), (0, 0)))[:, :-1].astype(">u2")
+        rows = b"".join(b"\1" + row.tobytes() for row in stored.view(np.uint8) - left.view(np.uint8))
+        content = b"\x89PNG\r\n\x1a\n"
+        for chunk in (b"IHDR" + header, b"IDAT" + zlib.compress(rows), b"IEND"):
+            content += struct.pack(">I", len(chunk) - 4) + chunk + struct.pack(">I", zlib.crc32(chunk))
+    elif name.endswith(".tif"):
+        data, compression = (zlib.compress(stored.tobytes()), 8) if "zip" in name else (stored.tobytes(), 1)
+        tags = {256: 8, 257: 8, 258: 16, 259: compression, 262: min(channels, 2), 273: 8, 277: channels, 279: len(data)}
+        entries = b"".join(struct.pack(">HHIH2x", tag, 3, 1, value) for tag, value in tags.items())
+        content = b"MM\0*" + struct.pack(">I", 8 + len(data)) + data + struct.pack(">H", len(tags)) + entries + bytes(4)
+    else:
+        content = (b"P5" if channels == 1 else b"P6") + b" 8 8 65535\n" + stored.tobytes()
+    (IMAGES / name).parent.mkdir(parents=True, exist_ok=True)
+    (IMAGES / name).write_bytes(content)
+
+
+@pytest.mark.parametrize(("step", "offset"), [(1, 0), (4, 0), (16, 0), (32, 0), (257, 0), (8, 30000)])
+def test_16_bit_images_keep_their_contrast_with_one_scale(step, offset):
+    files = [
+        ("png", 1),
+        ("png", 2),
+        ("png", 3),
+        ("png", 4),
+        ("tif", 1),
+        ("tif", 3),
+        ("zip.tif", 3),
+        ("ppm", 1),
+        ("ppm", 3),
+    ]
+    expected = []
+    for number, (suffix, channels) in enumerate(files):
+        levels = np.random.default_rng(number).integers(0, 256 - 25 * number, (8, 8, channels))  # ever darker
+        add_16_bits(f"train/a/{number}.{suffix}", offset + step * levels)
+        expected.append(np.broadcast_to(levels[..., : 1 if channels < 3 else 3], (8, 8, 3)))
+    add_16_bits("val/a/0.png", np.resize([0, offset, offset + step * 255, 65535], (8, 8, 1)))
+    convert()
+    np.testing.assert_array_equal(read("train/images"), expected)
+    assert read("test/images")[0, 0, :4, 0].tolist() == [0, 0, 255, 255]
+
+
+def test_a_resumed_conversion_rescales_if_a_brighter_image_appears():
+    add_16_bits("train/a/0.png", np.resize([16, 1023], (8, 8, 1)))
+    add_16_bits("val/a/0.png", np.resize([16, 1023], (8, 8, 1)))
+    (IMAGES / "train/a/1.png").write_text("damaged")
+    with pytest.raises(Error, match="1 of 3 images cannot be read"):
+        convert()
+    add_16_bits("train/a/1.png", np.full((8, 8, 1), 4095))
+    convert()
+    assert read("train/images")[:, 0, :2, 0].tolist() == [[1, 63], [255, 255]]
 
 
 def add_archives(**changes):
