@@ -27,6 +27,11 @@ int64_t product(const Dims& dims) {
   return static_cast<int64_t>(std::accumulate(dims.begin(), dims.end(), hsize_t{1}, std::multiplies<>()));
 }
 
+bool is_virtual(const Array& array) {
+  const Handle properties = hdf5::take(H5Dget_create_plist(array.set), H5Pclose, "{} cannot be read", array.name);
+  return H5Pget_layout(properties) == H5D_VIRTUAL;
+}
+
 /// Checks that every element is stored. A damaged file may have wrong extents, and an interrupted writer leaves holes.
 bool is_stored(const Array& array) {
   const Handle properties = hdf5::take(H5Dget_create_plist(array.set), H5Pclose, "{} cannot be read", array.name);
@@ -58,6 +63,10 @@ Array open_array(hid_t file, const std::string& path, const std::string& name, c
   array.dims.resize(axes.size());
   hdf5::check(H5Sget_simple_extent_dims(space, array.dims.data(), nullptr), "{} cannot be read", array.name);
   for (std::size_t i = 0; i < axes.size(); ++i) REQUIRE(array.dims[i] > 0, "{} holds no {}", array.name, axes[i]);
+  REQUIRE(!is_virtual(array),
+          "{} is a virtual dataset, whose missing sources HDF5 would read as a fill value: copy its values into an "
+          "ordinary dataset, as with new['{}'] = old['{}'][:] in h5py",
+          array.name, name, name);
   REQUIRE(is_stored(array), "{} was not written completely", array.name);
   return array;
 }

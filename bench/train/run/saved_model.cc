@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <cmath>
 
 #include "bench/train/tasks/python_task.h"
 #include "bench/train/tasks/pytorch_order.h"
@@ -170,6 +171,9 @@ std::vector<T> read_saved_model(const Settings& settings, const partitions::Data
     std::vector<T> values(static_cast<std::size_t>(tensor.length));
     hdf5::check(H5Dread(set, saved_type<T>(), H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()), "--init: {} is damaged",
                 path);
+    const auto bad = std::ranges::find_if(values, [](T value) { return !std::isfinite(value); });
+    REQUIRE(bad == values.end(), "--init: {} of {} is not finite: element {} is {}", tensor.name, path,
+            bad - values.begin(), *bad);
     for (int64_t i = 0; i < tensor.length; ++i) vector[tensor.flat_index(i)] = values[static_cast<std::size_t>(i)];
   }
   return vector;

@@ -1,5 +1,7 @@
 #include "bench/train/tasks/quadratics.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <cmath>
 #include <cstring>
@@ -290,9 +292,12 @@ std::pair<Vector, std::vector<hsize_t>> read(hid_t file, const std::string& path
   hdf5::check(H5Dread(set, H5T_NATIVE_DOUBLE, H5S_ALL, H5S_ALL, H5P_DEFAULT, values.data()),
               "dataset '{}' of {} cannot be read", name, path);
   const auto bad = std::ranges::find_if(values, [](double value) { return !std::isfinite(value); });
-  REQUIRE(bad == values.end(), "dataset '{}' of {} is not finite: element {} is {}", name, path, bad - values.begin(),
-          *bad);
-  return {std::move(values), std::move(dims)};
+  if (bad == values.end()) return {std::move(values), std::move(dims)};
+  std::vector<hsize_t> position(dims.size());
+  auto rest = static_cast<hsize_t>(bad - values.begin());
+  for (std::size_t axis = dims.size(); axis-- > 0; rest /= dims[axis]) position[axis] = rest % dims[axis];
+  fail("dataset '{}' of {} is not finite: element {} is {}, at {}[{}]", name, path, bad - values.begin(), *bad, name,
+       fmt::join(position, ", "));
 }
 
 }  // namespace

@@ -346,7 +346,7 @@ TEST_F(QuadraticsFile, BadDatasets) {
     Vector a = data_.a, x0 = x0_;
     x0[1] = bad;
     a.back() = bad;
-    expect_rejected("A", {f64, {2, 3, 3}, a}, fmt::format("is not finite: element 17 is {}", bad));
+    expect_rejected("A", {f64, {2, 3, 3}, a}, fmt::format("is not finite: element 17 is {}, at A[1, 2, 2]", bad));
     expect_rejected("x0", {f64, {3}, x0}, fmt::format("is not finite: element 1 is {}", bad));
   }
 }

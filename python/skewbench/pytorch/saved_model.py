@@ -224,3 +224,7 @@ def start_from(path: str, model: torch.nn.Module, loss: object) -> None:
         except RuntimeError as error:
             first_difference = str(error).split("\n\t")[:2][-1].strip()
             raise Error(f"--init: {path} holds another model: {first_difference[:200]}") from None
+        for name, tensor in module.named_parameters():
+            if tensor.requires_grad and not tensor.isfinite().all():
+                position = (~tensor.isfinite()).nonzero()[0].tolist()
+                raise Error(f"--init: {name} of {path} is not finite at {position}")

@@ -126,6 +126,15 @@ def test_a_model_that_is_not_there_is_refused(trained):
         saved_model.start_from(path, nn.Linear(2, 2), None)
 
 
+def test_a_model_that_is_not_finite_is_refused(trained, tmp_path):
+    path = tmp_path / "edited.h5"
+    path.write_bytes(trained[0].with_name("first.h5").read_bytes())
+    with h5py.File(path, "r+") as file:
+        file["saved_model/average/first.bias"][2] = np.inf
+    with pytest.raises(skewbench.Error, match=r"first.bias of .* is not finite at \[2\]"):
+        saved_model.start_from(str(path), trained[1]["Net"](), None)
+
+
 class Unusual(nn.Module):
     _version = 7
 

@@ -124,12 +124,27 @@ class UserImages(FilesTest):
         with h5py.File(path, "w") as file:  # simulates an interrupted writer
             file.create_dataset("train/images", images.shape, np.uint8, chunks=(5, *SHAPE))[:5] = images[:5]
         self.assert_refused("train/images .* was not written completely", *options)
+        write(self.folder / "part.h5")
+        with h5py.File(path, "w") as file:
+            layout = h5py.VirtualLayout(images.shape, np.uint8)
+            layout[:] = h5py.VirtualSource("part.h5", "train/images", images.shape)
+            file.create_virtual_dataset("train/images", layout)
+        self.assert_refused("train/images .* is a virtual dataset", *options)
         self.assert_refused("is not a file", *small(**OWN, dataset=f"file:{self.folder}"))
         self.assert_refused("write a file as file:PATH", *small(**OWN, dataset=str(path)))
         self.assert_refused("x.h5 is a file, not a folder", *small(**OWN, data=str(path)))
         self.assert_refused(
             "none.h5 is missing in /nowhere; .* --data", *small(**OWN, dataset="file:none.h5", data="/nowhere"), ranks=2
         )
+
+    def test_an_initial_model_that_is_not_finite_is_refused(self):
+        path = self.folder / "first.h5"
+        code, _, errors = self.run_train(*small(), "--save-model", "average", "--out", str(path))
+        self.assertEqual(code, 0, errors)
+        with h5py.File(path, "r+") as file:
+            tensor = next(iter(file["saved_model/average"].values()))
+            tensor[...] = np.where(np.arange(tensor.size).reshape(tensor.shape) == 1, np.nan, 0)
+        self.assert_refused("first.h5 is not finite: element 1 is nan", *small(init=f"file:{path}"), ranks=2)
 
     def test_data_that_would_give_a_meaningless_score_are_refused(self):
         path = self.folder / "x.h5"
