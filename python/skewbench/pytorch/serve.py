@@ -20,6 +20,7 @@ import random
 import select
 import signal
 import sys
+import sysconfig
 import threading
 import traceback
 import types
@@ -333,17 +334,24 @@ class AlgorithmServer:
 
 
 def describe(error: BaseException, file: str) -> str:
-    """Returns the traceback from the first frame outside this package, a form feed and the message."""
+    """Returns the traceback from the first frame outside this package, a form feed and the message.
+
+    For an Error, only the last line of the user's code that led to it takes the place of the traceback.
+    """
+    message = str(error).strip().splitlines()[:1]
+    if isinstance(error, Error):
+        libraries = (*map(sysconfig.get_path, ("stdlib", "purelib", "platlib")), os.path.dirname(skewbench.__file__))
+        own = [
+            frame
+            for frame in traceback.extract_tb(error.__traceback__)
+            if not any(map(Path(frame.filename).is_relative_to, libraries))
+        ]
+        return "".join(traceback.format_list(own[-1:])) + "\f" + "".join(message)
     frames = error.__traceback__
     while frames and str(frames.tb_frame.f_globals.get("__package__")).partition(".")[0] == "skewbench":
         frames = frames.tb_next
     trace = "".join(traceback.format_exception(type(error), error, frames))
-    message = str(error).strip().splitlines()[:1]
-    if not isinstance(error, Error):
-        message.insert(0, f"{file} raised {type(error).__name__}")
-    elif not frames:
-        trace = ""
-    return trace + "\f" + ": ".join(message)
+    return trace + "\f" + ": ".join([f"{file} raised {type(error).__name__}", *message])
 
 
 def exit_with_rank() -> None:

@@ -5,5 +5,6 @@
 3. batches loads samples, model_inputs passes them to the model, and model_outputs takes its result apart.
 4. flat_module lets one module serve many workers, with vector_entries and modes.
 5. scorer evaluates: the loss and the accuracy with cross_entropy, and custom metrics with metrics.
-6. task_checksum tells whether a later call of task() has the same samples and model.
+6. non_finite tells a sample with NaN or an infinity from divergence.
+7. task_checksum tells whether a later call of task() has the same samples and model.
 """

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import math
 import numbers
 import random
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence, Set
@@ -245,6 +246,11 @@ def read_labels(
         label = _as_label(value)
         if label is None:
             shown = " ".join(repr(value).split())[:40]
-            raise Error(f"{noun}s must be integers or strings, but {name} sample {index} has the {noun} {shown}")
+            is_continuous = isinstance(value, float) and math.isfinite(value)
+            advice = "; put continuous values into bins, as pandas.qcut(values, 10, labels=False) does"
+            raise Error(
+                f"{noun}s must be integers or strings, but {name} sample {index} has the {noun} {shown}"
+                + (advice if is_continuous else "")
+            )
         labels.append(label)
     return labels

@@ -181,6 +181,14 @@ class FlatModule:
         self.release()
         return results
 
+    def initial_results(self, probe: Probe, is_training: bool) -> list[float]:
+        """Returns the loss of the initial model and, in training, the norm of its gradient."""
+        parameters = self._reset([entry.initial for entry in self._parameters])
+        try:
+            return _training_results(probe, parameters) if is_training else [probe.run(is_training=False).item()]
+        finally:
+            self.release()
+
     def check(self) -> None:
         """Raises Error if the batches so far have changed anything that affects results and is not in the vector."""
         self.release()

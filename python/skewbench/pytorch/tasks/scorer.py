@@ -166,14 +166,15 @@ class Scorer:
         self._class_hits: Counter[int] = Counter()
         self._metrics = Metrics(self._task.metrics)
 
-    def add(self, load: Loader) -> None:
-        """Evaluates a batch with the model's current parameters."""
+    def add(self, load: Loader) -> bool:
+        """Evaluates a batch with the model's current parameters. Returns whether the test loss stays finite."""
         batch = self._evaluate(*load())
         if not batch.is_empty:
             self._accumulate(batch)
         self._metrics.add(**batch.metric_arguments, count=batch.size)
         if self._metrics.kept_batches == 2:
             self._metrics.joinable = self._batch_first_paths()
+        return batch.is_empty or math.isfinite(batch.loss)
 
     def _accumulate(self, batch: _EvaluatedBatch) -> None:
         self._batch_loss += batch.loss * batch.size

@@ -22,6 +22,7 @@ from skewbench.pytorch.tasks import batches, cross_entropy, model_outputs
 from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Probe, Reference, compute_reference
 from skewbench.pytorch.tasks.model_inputs import ModelCaller
 from skewbench.pytorch.tasks.modes import Modes
+from skewbench.pytorch.tasks.non_finite import RecentBatches, Use
 from skewbench.pytorch.tasks.scorer import ForwardPass, Loader, Scorer
 from skewbench.pytorch.tasks.torch_task import TorchTask
 
@@ -75,11 +76,14 @@ class ModelRunner:
     def _probes(self) -> list[Probe]:
         return [self._make_probe(PROBE_SAMPLES), self._make_probe(PROBE_SAMPLES + 2, shift=1)]
 
+    def _spread_samples(self, count: int, shift: int = 0) -> Selection:
+        size = len(self._task.train)
+        return Selection("train", [(i * size // count + shift) % size for i in range(count)])
+
     def _make_probe(self, count: int, shift: int = 0) -> Probe:
         """Loads training samples that are evenly spread over the set."""
-        size = len(self._task.train)
         key = self._probe_key
-        batch, _ = self._load(Selection("train", [(i * size // count + shift) % size for i in range(count)]), key)
+        batch, _ = self._load(self._spread_samples(count, shift), key)
 
         def load():
             self._seed(key)
@@ -190,7 +194,13 @@ class TaskRunner(ModelRunner):
         self._batch_count = 0
         self._has_unchecked_batches = False
         self._notes = list(self._modes.notes)
-        self._share_module(reference)
+        self._recent = RecentBatches(task, self._load_again, self._fails)
+        for probe in (self._spread_samples(PROBE_SAMPLES), self._spread_samples(PROBE_SAMPLES + 2, shift=1)):
+            self._remember(probe, self._probe_key, is_training=True, is_probe=True)
+        with self._recent.examined_on_error():
+            self._share_module(reference)
+        if not all(map(math.isfinite, self._flat.first_results)):  # a NaN would hide the running statistics
+            self._recent.examine()
         self.why_not_one_sample = {"train": self._try_one_sample(True), "test": self._try_one_sample(False)}
         if self.why_not_one_sample["test"]:
             self._notes.append(
@@ -199,7 +209,8 @@ class TaskRunner(ModelRunner):
             )
         self.tensors = self._flat.tensors
         self.first_results = self._flat.first_results
-        self._scorer = Scorer(task, self._forward, lambda indices: self._loader(self.batch("test", indices)))
+        with self._recent.examined_on_error():
+            self._scorer = Scorer(task, self._forward, lambda at: self._loader(self.batch("test", at), is_probe=True))
         self._flat.release()
         self.has_accuracy = self._scorer.has_accuracy
         self.metric_names = self._scorer.metric_names
@@ -332,15 +343,19 @@ class TaskRunner(ModelRunner):
         self._batch_count += 1
         self._has_unchecked_batches = True
         count = self._batch_count
-        if self._check_all or (count >= FIRST_CHECKED_BATCH and count & (count - 1) == 0):
-            loss = self._train_and_check(x, batch, out, key)
-        elif self._repeats_forward:
-            loss = self._train_and_repeat_forward(x, batch, out, key)
-        else:
-            samples, _ = self._load(batch, key)
-            loss = self._train(x, samples, out)
+        self._remember(batch, key, is_training=True)
+        with self._recent.examined_on_error():
+            if self._check_all or (count >= FIRST_CHECKED_BATCH and count & (count - 1) == 0):
+                loss = self._train_and_check(x, batch, out, key)
+            elif self._repeats_forward:
+                loss = self._train_and_repeat_forward(x, batch, out, key)
+            else:
+                samples, _ = self._load(batch, key)
+                loss = self._train(x, samples, out)
         if math.isnan(loss) and self._is_empty_mean(x, batch, out, key):
             return None
+        if not math.isfinite(loss):
+            self._recent.examine()
         return loss
 
     def _train(self, x: Tensor, samples: object, out: Tensor) -> float:
@@ -421,8 +436,32 @@ class TaskRunner(ModelRunner):
         self._flat.release()
         return recorder.saw_empty_mean and bool(out[self._parameter_range].isfinite().all())
 
-    def _loader(self, batch: Selection | tuple[Tensor, Tensor]) -> Loader:
+    def _remember(
+        self, batch: Selection | tuple[Tensor, Tensor], key: Sequence[int], is_training: bool, is_probe: bool = False
+    ) -> None:
+        if isinstance(batch, Selection):  # the suite's images are finite
+            self._recent.add(Use(batch.part, batch.indices, key, is_training, is_probe))
+
+    def _load_again(self, use: Use) -> object:
+        return self._load(Selection(use.part, use.indices), use.key)[0]
+
+    def _fails(self, use: Use, samples: object) -> bool:
+        """Returns whether the samples make the initial model raise, or give a loss or gradient that is not finite."""
+        recorder = cross_entropy.LossRecorder()
+        probe = Probe(lambda: samples, lambda batch, is_training: self._forward(batch, is_training, recorder).loss)
+        self._seed(use.key)
+        try:
+            if hasattr(self, "_flat"):
+                loss, *norm = self._flat.initial_results(probe, use.is_training)
+            else:  # its constructor has failed
+                loss, norm = probe.run(use.is_training).item(), []
+        except Exception:
+            return True
+        return not all(map(math.isfinite, norm if recorder.saw_empty_mean else [loss, *norm]))
+
+    def _loader(self, batch: Selection | tuple[Tensor, Tensor], is_probe: bool = False) -> Loader:
         key = batch.indices[:1] if isinstance(batch, Selection) else ()
+        self._remember(batch, key, is_training=False, is_probe=is_probe)
         return lambda: self._load(batch, key)
 
     def evaluate(self, x: Tensor, batch: Selection | tuple[Tensor, Tensor], is_last: bool = True) -> tuple[float, ...]:
@@ -432,8 +471,11 @@ class TaskRunner(ModelRunner):
         divides the first and the number of targets that divides the others, then the metrics. Before, it returns ().
         """
         self._flat.bind(x)
-        self._scorer.add(self._loader(batch))
+        with self._recent.examined_on_error():
+            is_finite = self._scorer.add(self._loader(batch))
         self._flat.release()
+        if not is_finite:
+            self._recent.examine()
         sums = self._scorer.finish() if is_last else ()
         self._has_unchecked_batches = True
         if is_last and self._check_all:
