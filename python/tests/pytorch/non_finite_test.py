@@ -51,6 +51,12 @@ def test_a_loss_that_raises_for_nan(index):
         Worker(Module(lambda m, x: m.fc(x).sigmoid()), data, F.binary_cross_entropy).gradient()
 
 
+def test_an_empty_cell_is_named():
+    samples = [{"x": x, "age": None if i == 5 else 30.0, "label": i % 3} for i, x in enumerate(X)]
+    with pytest.raises(Error, match="^train sample 5 has a missing value: age is None"):
+        Worker(Module(lambda m, x, age: m.fc(x)), samples).gradient()
+
+
 def test_a_batch_without_a_row_per_sample():
     def time_major(samples):
         return torch.stack([x for x, _ in samples], 1), torch.stack([y for _, y in samples])

@@ -17,6 +17,7 @@ from skewbench.pytorch.tasks import batches
 from skewbench.pytorch.tasks.torch_task import TorchTask
 
 KEPT_BATCHES = 8  # per worker, because a gradient that is not finite shows only in a later loss
+ADVICE = "fill in or remove the missing and infinite values of the data"
 FILL_VALUE = 0.5  # valid as a probability, a divisor and the argument of a logarithm
 
 
@@ -67,7 +68,11 @@ class RecentBatches:
             raise
 
     def _find_error(self, use: Use) -> Error | None:
-        batch, dataset = self._load(use), getattr(self._task, use.part)
+        dataset = getattr(self._task, use.part)
+        try:
+            batch = self._load(use)
+        except Exception:
+            return None if self._task.collate else _find_empty_cell(use, dataset)
         cause = _find_cause(batch, len(use.indices), lambda samples: self._fails(use, samples))
         if cause is None:
             return None
@@ -132,15 +137,32 @@ def _first_of_each_kind(values: Tensor) -> list[list[int]]:
     return [found.nonzero()[0].tolist() for found in (values.isnan(), values.isinf()) if found.any()]
 
 
+def _find_empty_cell(use: Use, dataset: Dataset) -> Error | None:
+    """Hugging Face reads an empty cell as None, which cannot be stacked with the numbers of other samples."""
+    samples = [batches.columns(sample) for sample in batches.fetch(dataset, use.indices)]
+    for index, sample in zip(use.indices, samples):
+        for column, value in sample.items():
+            if value is None and isinstance(samples[0].get(column), (int, float)):
+                return Error(
+                    f"{_sample_name(use.part, dataset, index)} has a missing value: {column} is None; {ADVICE}"
+                )
+    return None
+
+
+def _sample_name(part: str, dataset: Dataset, index: int) -> str:
+    name = f"{part} sample {index}"
+    if not isinstance(dataset, Subset):
+        return name
+    while isinstance(dataset, Subset):
+        dataset, index = dataset.dataset, int(dataset.indices[index])
+    return f"{name} (sample {index} of the dataset before it was split)"
+
+
 def _sample_error(part: str, dataset: Dataset, index: int, column: str, values: Tensor, position: list[int]) -> Error:
     value = values[tuple(position)].item()
-    name = f"{part} sample {index}"
-    if isinstance(dataset, Subset):
-        while isinstance(dataset, Subset):
-            dataset, index = dataset.dataset, int(dataset.indices[index])
-        name += f" (sample {index} of the dataset before it was split)"
+    name = _sample_name(part, dataset, index)
     place = column + (str(position) if position else "")
     return Error(
         f"{name} is not finite: {place} is {'NaN' if math.isnan(abs(value)) else value}, which the model or the loss "
-        "cannot handle; fill in or remove the missing and infinite values of the data"
+        f"cannot handle; {ADVICE}"
     )
