@@ -3,6 +3,7 @@
 #include <numbers>
 
 #include "kernels/base/error.h"
+#include "kernels/base/host_memory.h"
 #include "kernels/base/random.h"
 #include "partitions/loaders.h"
 
@@ -70,6 +71,7 @@ Split make_split(const Recipe& recipe, const std::vector<Pattern>& patterns, int
   const int64_t row = recipe.width * recipe.channels, image = recipe.height * row;
   Split split;
   split.count = count;
+  require_host_memory(count * (image + int64_t{sizeof(int32_t)}));
   split.samples.resize(static_cast<std::size_t>(count * image));
   auto* out = reinterpret_cast<uint8_t*>(split.samples.data());
   for (int64_t i = 0; i < count; ++i) {

@@ -1,10 +1,7 @@
 #include "bench/comm/case.h"
 
-#include <sys/resource.h>
-
 #include <algorithm>
 #include <cmath>
-#include <fstream>
 #include <set>
 
 #include "bench/comm/limits.h"
@@ -12,6 +9,7 @@
 #include "comm/exchange/placement.h"
 #include "kernels/base/compare.h"
 #include "kernels/base/error.h"
+#include "kernels/base/host_memory.h"
 #include "kernels/base/names.h"
 
 namespace skewbench::bench_comm {
@@ -39,32 +37,6 @@ int parse_count(const std::string& text, char letter, const std::string& name) {
   REQUIRE(text.size() > 1 && text[0] == letter,
           "a case is written TOPOLOGY/nWORKERS/rRANKS/MEMORY/TRANSPORT/OPERATION/SIZE, not {}", name);
   return static_cast<int>(std::clamp<int64_t>(parse_integer(text.substr(1), name), 0, 1 << 30));
-}
-
-/// Reads an entry in kB from a file of /proc. Returns `otherwise` if there is none.
-double bytes_in(const char* path, const char* key, double otherwise = 0) {
-  std::ifstream file(path);
-  double value = 0;
-  for (std::string word; file >> word;)
-    if (word == key && file >> value) return 1024 * value;
-  return otherwise;
-}
-
-/// Bytes of available memory, within a container's limit.
-double available_memory() {
-  double bytes = bytes_in("/proc/meminfo", "MemAvailable:", INFINITY), value = 0;
-  for (const char* limit : {"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"})
-    if (std::ifstream(limit) >> value) bytes = std::min(bytes, value);
-  return bytes;
-}
-
-/// Bytes that `ulimit -v` and `ulimit -d` leave to this process.
-double memory_within_ulimit() {
-  rlimit addresses{}, data{};
-  getrlimit(RLIMIT_AS, &addresses);
-  getrlimit(RLIMIT_DATA, &data);
-  return std::min(static_cast<double>(addresses.rlim_cur) - bytes_in("/proc/self/status", "VmSize:"),
-                  static_cast<double>(data.rlim_cur) - bytes_in("/proc/self/status", "VmData:"));
 }
 
 /// A lower bound on the number of vectors that this rank keeps in host memory.
@@ -187,12 +159,13 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
       if (config.is_baseline())
         NeighbourAlltoallv::require_sizes(placement, graph, config.count(),
                                           find_operation(config.operation).baseline.edges);
-      const double available = available_memory();
+      const double available = free_on_host(Swap::excluded).bytes;
       REQUIRE(needed <= available, "the case needs at least {} of memory on one host, and {} are available",
               quantity_text(needed, kSizes), quantity_text(available, kSizes));
       // With a margin, because a rank that runs out of memory alone ends the whole benchmark.
-      REQUIRE(2 * own <= memory_within_ulimit(), "a rank may need {} of memory, and ulimit leaves it {}",
-              quantity_text(2 * own, kSizes), quantity_text(memory_within_ulimit(), kSizes));
+      const double within_ulimit = free_within_ulimit().bytes;
+      REQUIRE(2 * own <= within_ulimit, "a rank may need {} of memory, and ulimit leaves it {}",
+              quantity_text(2 * own, kSizes), quantity_text(within_ulimit, kSizes));
     });
   } catch (const Error& limit) {
     return limit.what();

@@ -20,6 +20,7 @@
 #include "bench/train/tasks/python_process.h"
 #include "comm/exchange/reordering.h"
 #include "kernels/base/compare.h"
+#include "kernels/base/host_memory.h"
 #include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
@@ -175,6 +176,7 @@ int run(int argc, char** argv) {
 
 int main(int argc, char** argv) {
   skewbench::harness::ignore_onednn_variables();
+  skewbench::explain_failed_allocations();
   H5dont_atexit();  // HDF5's exit handler crashes on a file that a full disk kept open. We close all files ourselves.
   omp_set_num_threads(1);  // --threads sets the thread count, regardless of OMP_NUM_THREADS.
   try {

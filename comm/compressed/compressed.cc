@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "comm/exchange/all_gather.h"
+#include "comm/exchange/message_memory.h"
 #include "comm/exchange/phase_timer.h"
 #include "kernels/mix/mix.h"
 
@@ -20,7 +21,8 @@ Compressed<T>::Compressed(exchange::Exchange& exchange, const codec::Choice& cho
                             .bound = codec_.words(),
                             .fixed_length = listener < 0,
                             .is_read_in_place = true});
-  for (int i = 0; i < exchange.placement().local(); ++i) messages_.emplace_back(exchange.memory(), codec_.words());
+  const int64_t words = exchange::budget_messages(exchange, codec_.words());
+  for (int i = 0; i < exchange.placement().local(); ++i) messages_.emplace_back(exchange.memory(), words);
   if (has_feedback) residual_ = exchange.state().declare_worker("compressed.kept", scalar_type<T>(), layout.size());
 }
 

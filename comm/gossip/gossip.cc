@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "comm/exchange/message_memory.h"
 #include "comm/exchange/phase_timer.h"
 #include "kernels/mix/mix.h"
 
@@ -69,7 +70,8 @@ void Gossip<T>::open_channels() {
     if (!encodings_.empty()) {
       channel.element_bytes = 4;
       channel.bound = encodings_[lane].words();
-      for (int i = 0; i < exchange_.placement().local(); ++i) encoded_.emplace_back(exchange_.memory(), channel.bound);
+      const int64_t words = exchange::budget_messages(exchange_, channel.bound);
+      for (int i = 0; i < exchange_.placement().local(); ++i) encoded_.emplace_back(exchange_.memory(), words);
     }
     if (is_absent_) {
       channel.addressing = exchange::Addressing::per_edge;

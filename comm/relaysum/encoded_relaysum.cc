@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "comm/exchange/message_memory.h"
 #include "comm/exchange/phase_timer.h"
 #include "comm/relaysum/relaysum.h"
 
@@ -40,10 +41,11 @@ void EncodedRelaySum<T>::add_lane(const codec::Choice& choice, int64_t count, in
                                  .element_bytes = 4,
                                  .bound = words,
                                  .is_read_in_place = true});
+  const int64_t allocated = lane.tree->edges().empty() ? 0 : exchange::budget_messages(exchange_, words);
   std::vector<StateTable::Owner> edges;
   for (const topology::Edge& edge : lane.tree->edges()) {
     edges.emplace_back(edge.from, edge.to);
-    if (exchange_.placement().hosts(edge.from)) lane.messages.try_emplace(edge, exchange_.memory(), words);
+    if (exchange_.placement().hosts(edge.from)) lane.messages.try_emplace(edge, exchange_.memory(), allocated);
   }
   StateTable& state = exchange_.state();
   const auto name = [&](const char* array) { return fmt::format("relaysum.{}.lane{}", array, id); };

@@ -5,6 +5,7 @@
 
 #include "kernels/base/aligned.h"
 #include "kernels/base/error.h"
+#include "kernels/base/host_memory.h"
 #include "kernels/device/arena.h"
 #include "kernels/device/device.h"
 #include "kernels/device/queue.h"
@@ -47,6 +48,7 @@ Block::Block(Memory memory, int64_t bytes) : memory_(memory), bytes_(bytes) {
   if (bytes == 0) return;
   if (memory.arena()) data_ = memory.arena()->allocate(bytes);
   if (data_) return;  // already zeroed
+  if (!memory.on_device()) require_host_memory(bytes);
   data_ = memory.on_device() ? device::allocate(bytes)
                              : ::operator new(static_cast<std::size_t>(bytes), std::align_val_t(kAlignment));
   memory.zero(data_, bytes);

@@ -1,8 +1,10 @@
 #include "kernels/device/state.h"
 
 #include <algorithm>
+#include <limits>
 
 #include "kernels/base/error.h"
+#include "kernels/base/names.h"
 
 namespace skewbench {
 
@@ -22,13 +24,45 @@ namespace {
 int64_t bytes_of(ScalarType type) { return type == ScalarType::f32 || type == ScalarType::i32 ? 4 : 8; }
 }  // namespace
 
-int StateTable::add(Array array) {
+/// Returns how many of the workers [first, last) the ranks of the budget have.
+int64_t StateTable::workers_on_host(int first, int last) const {
+  int64_t workers = 0;
+  for (const auto& [begin, end] : budget_.ranks) workers += std::max(0, std::min(last, end) - std::max(first, begin));
+  return workers;
+}
+
+/// Counts blocks of `bytes` each.
+void StateTable::count(Location location, int64_t bytes, int64_t on_rank, int64_t on_host) {
+  const Memory memory = location == Location::compute ? memory_ : Memory();
+  if (memory.on_device()) return;
+  host_bytes_ += static_cast<double>(bytes) * static_cast<double>(on_host);
+  // An arena has its addresses already.
+  if (!memory.arena()) rank_bytes_ += static_cast<double>(bytes) * static_cast<double>(on_rank);
+}
+
+void StateTable::require_fit() const {
+  constexpr const char* kAdvice = "use fewer workers, a smaller model or batch, or";
+  REQUIRE(host_bytes_ <= budget_.of_host.bytes,
+          "training needs at least {} of memory on one host, but {}; {} more hosts or memory",
+          quantity_text(host_bytes_, kSizes), budget_.of_host.text(), kAdvice);
+  REQUIRE(rank_bytes_ <= budget_.of_rank.bytes,
+          "training needs at least {} of memory on one rank, but {}; {} more ranks or a higher limit",
+          quantity_text(rank_bytes_, kSizes), budget_.of_rank.text(), kAdvice);
+}
+
+int StateTable::add(Array array, int64_t owners_on_host) {
   REQUIRE(array.length > 0, "state {} has length {}; it must be positive", array.name, array.length);
   for (const Array& other : arrays_) REQUIRE(other.name != array.name, "state {} is declared twice", array.name);
   array.memory.resize(array.owners.size());
-  for (Block& block : array.memory)
-    if (!block.is_alias())
-      block = Block(array.location == Location::compute ? memory_ : Memory(), array.length * bytes_of(array.type));
+  const int64_t bytes = array.length * bytes_of(array.type);
+  const int64_t blocks = std::ranges::count(array.memory, false, &Block::is_alias);
+  count(array.location, bytes, blocks, std::max(blocks, owners_on_host));
+  const Block* shared = nullptr;
+  for (Block& block : array.memory) {
+    if (block.is_alias()) continue;
+    block = shared ? shared->alias() : Block(array.location == Location::compute ? memory_ : Memory(), bytes);
+    if (!fits()) shared = &block;
+  }
   arrays_.push_back(std::move(array));
   return static_cast<int>(arrays_.size()) - 1;
 }
@@ -36,18 +70,22 @@ int StateTable::add(Array array) {
 int StateTable::declare_worker(std::string name, ScalarType type, int64_t length, Location location, Keep keep) {
   std::vector<Owner> owners;
   for (int id = first_; id < last_; ++id) owners.emplace_back(id, -1);
-  return add({std::move(name), Scope::worker, type, length, std::move(owners), location, keep, {}});
+  return add({std::move(name), Scope::worker, type, length, std::move(owners), location, keep, {}},
+             workers_on_host(0, std::numeric_limits<int>::max()));
 }
 
 int StateTable::declare_global(std::string name, ScalarType type, int64_t length, Location location) {
-  return add({std::move(name), Scope::global, type, length, {{-1, -1}}, location, Keep::kept, {}});
+  return add({std::move(name), Scope::global, type, length, {{-1, -1}}, location, Keep::kept, {}},
+             std::ssize(budget_.ranks));
 }
 
 int StateTable::declare_edges(std::string name, ScalarType type, int64_t length, std::vector<Owner> edges,
                               Location location, Keep keep) {
+  const int64_t on_host = std::ranges::count_if(
+      edges, [this](const Owner& edge) { return workers_on_host(edge.first, edge.first + 1) > 0; });
   std::erase_if(edges, [this](const Owner& edge) { return edge.first < first_ || edge.first >= last_; });
   std::sort(edges.begin(), edges.end());
-  return add({std::move(name), Scope::edge, type, length, std::move(edges), location, keep, {}});
+  return add({std::move(name), Scope::edge, type, length, std::move(edges), location, keep, {}}, on_host);
 }
 
 int StateTable::declare_receiver_copies(std::string name, int original) {
@@ -57,7 +95,7 @@ int StateTable::declare_receiver_copies(std::string name, int original) {
     const bool is_local = first_ <= from && from < last_;
     copies.memory.push_back(is_local ? sent.memory[edge_position(original, from, to)].alias() : Block());
   }
-  return add(std::move(copies));
+  return add(std::move(copies), /*owners_on_host=*/0);  // only those of this rank are known
 }
 
 void StateTable::swap(int handle, int other_handle) {

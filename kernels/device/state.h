@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "kernels/base/error.h"
+#include "kernels/base/host_memory.h"
 #include "kernels/device/memory.h"
 
 namespace skewbench {
@@ -51,6 +52,20 @@ class StateTable {
 
   /// Creates the table of a rank that hosts workers [first, last). Location::compute arrays are allocated in `memory`.
   StateTable(int first, int last, Memory memory = {}) : first_(first), last_(last), memory_(memory) {}
+
+  /// The host memory that was free before the ranks of a host declared their arrays.
+  struct Budget {
+    std::vector<std::pair<int, int>> ranks;  ///< the workers [first, last) of each rank on the host
+    FreeMemory of_host, of_rank;
+  };
+  /// From here on, the table adds up the host memory that it needs, before it allocates. Beyond the budget, all owners
+  /// of an array share one block. Set-up can then go on to declare the rest, and require_fit() knows the whole sum.
+  void set_budget(Budget budget) { budget_ = std::move(budget); }
+  /// Adds the bytes that every rank allocates in memory(), outside the table.
+  void count_undeclared(int64_t bytes) { count(Location::compute, bytes, 1, std::ssize(budget_.ranks)); }
+  bool fits() const { return host_bytes_ <= budget_.of_host.bytes && rank_bytes_ <= budget_.of_rank.bytes; }
+  /// Throws unless fits(). The arrays of a table that does not fit have no meaningful values.
+  void require_fit() const;
 
   /// Declares a zero-initialised array and returns its handle. Names must be unique.
   int declare_worker(std::string name, ScalarType type, int64_t length, Location location = Location::compute,
@@ -109,10 +124,14 @@ class StateTable {
     return {static_cast<T*>(array.memory[position].data()), static_cast<std::size_t>(array.length)};
   }
   std::size_t edge_position(int handle, int from, int to) const;
-  int add(Array array);
+  int64_t workers_on_host(int first, int last) const;
+  void count(Location location, int64_t bytes, int64_t on_rank, int64_t on_host);
+  int add(Array array, int64_t owners_on_host);
 
   int first_, last_;
   Memory memory_;
+  Budget budget_;
+  double host_bytes_ = 0, rank_bytes_ = 0;  // counted against the budget
   std::vector<Array> arrays_;
   std::vector<Growing> growing_;
 };

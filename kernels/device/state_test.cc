@@ -26,6 +26,35 @@ TEST(State, ARankHoldsItsOwnWorkersOnly) {
   for (const int id : {-1, 2, 5}) EXPECT_THROW(state.worker<float>(x, id), Error) << "worker " << id;
 }
 
+std::string why_no_fit(const StateTable& state) {
+  try {
+    state.require_fit();
+  } catch (const Error& error) {
+    return error.what();
+  }
+  return "";
+}
+
+TEST(State, ABudgetCountsAllRanksOfTheHost) {
+  for (const double free : {10'000, 9'999}) {
+    StateTable state(0, 2);
+    state.set_budget({{{0, 2}, {5, 8}}, {free, "the host"}, {}});
+    state.declare_worker("x", ScalarType::f32, 250);                                      // 5 workers
+    state.declare_global("mean", ScalarType::f32, 250);                                   // 2 ranks
+    state.declare_edges("sent", ScalarType::f32, 250, {{0, 3}, {3, 0}, {7, 0}, {8, 0}});  // 2 edges
+    state.count_undeclared(500);                                                          // 2 ranks
+    EXPECT_EQ(why_no_fit(state).empty(), free == 10'000);
+  }
+}
+
+TEST(State, BeyondItsBudgetItCountsAllArraysAndAllocatesOneBlockOfEach) {
+  StateTable state(0, 1000);
+  state.set_budget({{{0, 1000}}, {}, {1e6, "ulimit -v"}});
+  for (const char* name : {"x", "momentum", "next"}) state.declare_worker(name, ScalarType::f32, 1000);
+  EXPECT_EQ(state.bytes(), 3 * 4000);
+  EXPECT_TRUE(why_no_fit(state).starts_with("training needs at least 12.0 MB of memory on one rank, but ulimit -v"));
+}
+
 TEST(State, AnEdgeBelongsToTheRankOfItsSender) {
   StateTable state(1, 3);
   const int message = state.declare_edges("message", ScalarType::i64, 2, {{2, 0}, {0, 1}, {1, 2}, {1, 0}, {3, 2}});

@@ -87,6 +87,14 @@ void BasicNetwork<T>::allocate(int64_t samples) {
 }
 
 template <class T>
+int64_t BasicNetwork<T>::reserved_bytes(int64_t batch) const {
+  int64_t per_sample = 0;
+  for (int i = 0; i < architecture_.activations(); ++i) per_sample += architecture_.shape(i).size();
+  for (const int64_t size : slot_sizes_) per_sample += size;
+  return std::max<int64_t>(0, reserved_samples(batch) - capacity_) * per_sample * int64_t{sizeof(T)};
+}
+
+template <class T>
 void BasicNetwork<T>::set_micro_batch(int64_t samples) {
   REQUIRE(samples >= 1, "the micro-batch size must be positive, got {}", samples);
   architecture_.micro_batch = samples;

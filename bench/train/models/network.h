@@ -90,9 +90,8 @@ class BasicNetwork : public Task<T> {
   }
 
   /// Allocates the activations for this training batch size and for evaluation.
-  void reserve(int64_t batch) override {
-    allocate(architecture_.couples_samples() ? std::max(batch, architecture_.micro_batch) : architecture_.micro_batch);
-  }
+  void reserve(int64_t batch) override { allocate(reserved_samples(batch)); }
+  int64_t reserved_bytes(int64_t batch) const override;
 
   int64_t bytes_per_stream(int64_t batch) const override;
 
@@ -145,6 +144,9 @@ class BasicNetwork : public Task<T> {
   static double now();
   void plan_gradients();
   void allocate(int64_t samples);
+  int64_t reserved_samples(int64_t batch) const {
+    return architecture_.couples_samples() ? std::max(batch, architecture_.micro_batch) : architecture_.micro_batch;
+  }
   struct Layers {  // a range of node indices
     std::size_t begin, end;
   };

@@ -49,6 +49,30 @@ std::unique_ptr<Arena> open_arena(const Settings& settings, const exchange::Comm
   return arena;
 }
 
+/// Collective. Returns the memory that is free while no rank of the host has allocated its state.
+StateTable::Budget memory_budget(const exchange::Placement& placement, const exchange::Communicator& communicator) {
+  StateTable::Budget budget{{}, free_on_host(), free_within_ulimit()};
+  const std::vector<int>& hosts = communicator.hosts();
+  for (int rank = 0; rank < communicator.size(); ++rank)
+    if (hosts[static_cast<std::size_t>(rank)] == hosts[static_cast<std::size_t>(communicator.rank())])
+      budget.ranks.emplace_back(placement.first_of(rank), placement.first_of(rank + 1));
+  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &budget.of_host.bytes, 1, MPI_DOUBLE, MPI_MAX, communicator.host().handle()));
+  return budget;
+}
+
+/// Collective. Like exchange::agree(), for an action that declares state. All ranks throw if that does not fit.
+void declare_within_budget(const exchange::Communicator& communicator, const StateTable& state,
+                           const std::function<void()>& action) {
+  exchange::agree(communicator, [&] {
+    try {
+      action();
+    } catch (const std::exception&) {
+      if (state.fits()) throw;
+    }
+    state.require_fit();
+  });
+}
+
 /// Gives the queue up to `wanted` streams. The added ones may take a quarter of the rank's share of free memory.
 /// The rest is left for what is allocated later: messages, workspaces, graphs and evaluations.
 void add_streams(device::Queue& queue, int wanted, int64_t bytes_per_stream, int ranks_on_host) {
@@ -81,13 +105,17 @@ Trainer<T>::Trainer(const Settings& settings, const partitions::Dataset& dataset
   exchange_.lose_messages(settings.drop, settings.hyper.seed);
   if (!dataset.setup_requests.empty()) exchange_setup_messages(dataset);
   const int ranks_on_host = queue_ ? communicator.host().size() : 0;
-  exchange::agree(communicator, [&] {
+  state_.set_budget(memory_budget(placement_, communicator));
+  declare_within_budget(communicator, state_, [&] {
     if (!task_) task_ = make_task<T>(settings, dataset, state_.memory());
     if (settings.topology.name == kTreesInPytorchOrder) require_even_gaps(task_->layout());
     REQUIRE(settings.hyper.batch > 1 || task_->why_no_batch_of_one().empty(),
             "--batch 1: {}; use a larger batch, or group norm", task_->why_no_batch_of_one());
     task_->use_memory(state_.memory());
-    task_->reserve(settings.hyper.batch);
+    const int64_t vector_bytes = task_->layout().size() * int64_t{sizeof(T)};
+    // The context has an initial vector and a gradient.
+    state_.count_undeclared(task_->reserved_bytes(settings.hyper.batch) + 2 * vector_bytes);
+    if (state_.fits()) task_->reserve(settings.hyper.batch);
     feed_ = std::make_unique<DataFeed>(
         dataset, partition, state_, settings.hyper.seed, settings.augmentation, task_->changes_images(),
         partitions::FeatureSkew(settings.options.text("skew"), settings.workers, settings.hyper.seed,

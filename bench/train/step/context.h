@@ -323,7 +323,9 @@ class Context {
     }
   }
 
-  void copy(const T* from, T* to) { copy(from, to, layout_.size()); }
+  void copy(const T* from, T* to) {
+    if (state_.fits()) copy(from, to, layout_.size());  // otherwise, set-up only goes on to count the state
+  }
   void copy(const T* from, T* to, int64_t count) { memory().copy(to, from, count * static_cast<int64_t>(sizeof(T))); }
   void zero(T* vector, int64_t count) { memory().zero(vector, count * static_cast<int64_t>(sizeof(T))); }
 

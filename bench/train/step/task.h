@@ -111,6 +111,8 @@ class Task {
 
   /// Allocates buffers for a batch size, so that a lack of device memory shows before the first step.
   virtual void reserve(int64_t) {}
+  /// Returns a lower bound on the bytes that reserve() allocates.
+  virtual int64_t reserved_bytes(int64_t /*batch*/) const { return 0; }
 
   /// Estimates the device memory that each additional stream needs.
   /// 0: the task computes one gradient at a time and uses one stream.

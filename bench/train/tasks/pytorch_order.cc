@@ -34,6 +34,7 @@ class PytorchOrder : public Task<float> {
     network_->reserve(batch);
     scratch();
   }
+  int64_t reserved_bytes(int64_t batch) const override { return network_->reserved_bytes(batch); }
   int64_t bytes_per_stream(int64_t batch) const override {
     return network_->bytes_per_stream(batch) + 2 * bytes_of(layout().size());
   }

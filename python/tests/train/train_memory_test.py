@@ -1,7 +1,9 @@
 """The ranks of a host keep one copy of the images, or else their own."""
 
 import contextlib
+import os
 import re
+import subprocess
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
@@ -58,3 +60,45 @@ class OneCopy(RunTest):
         output, _ = process.communicate(timeout=200)
         self.assertEqual(process.returncode, 0, output)
         self.assert_bit_identical(contents(self.folder / "own.h5")[0], contents(self.folder / "shared.h5")[0])
+
+
+class BeyondTheMemory(RunTest):
+    """A ResNet-50 has 94 MB. D-PSGD keeps several vectors per worker."""
+
+    LARGE = {"dataset": "synthetic:32x32x3,10,400,10", "model": "resnet50", "workers": "100", "batch": "2"}
+
+    def refusal(self, options, ranks, shell, prefix=()):
+        """Returns the only message of a run whose ranks start after a command of the shell."""
+        train = [*prefix, "sh", "-ec", f'{shell}; exec "$@"', "sh", str(TRAIN)]
+        process = self.start(options, ranks, self.folder / "large.h5", train=train)
+        output, _ = process.communicate(timeout=200)
+        messages = [line for line in output.splitlines() if line.startswith("train: ")]
+        self.assertEqual((process.returncode, len(messages)), (1, 1), output)
+        return messages[0]
+
+    def with_files(self, files):
+        """Returns the arguments of refusal() for a private /sys/fs/cgroup, or /proc/meminfo."""
+        prefix = ["unshare", "--mount", *(["--map-root-user"] if os.geteuid() else [])]
+        shell = f"g=/sys/fs/cgroup; mount -t tmpfs none $g; {files}; mount --bind $g/meminfo /proc/meminfo"
+        if subprocess.run([*prefix, "sh", "-ec", shell], capture_output=True).returncode:
+            self.skipTest("no private mounts")
+        return shell, prefix
+
+    def test_the_message_counts_all_vectors_and_the_activations(self):
+        message = self.refusal(self.LARGE, 1, "ulimit -v 2000000")
+        self.assertGreater(float(re.search(r"needs at least (\S+) GB of memory", message)[1]), 2 * 100 * 0.094)
+        message = self.refusal(self.LARGE | {"algorithm": "choco"}, 1, "ulimit -v 2000000")  # it allocates messages
+        self.assertGreater(float(re.search(r"needs at least (\S+) GB of memory", message)[1]), 5 * 100 * 0.094)
+        one_batch = {"dataset": "synthetic:32x32x3,10,4000,10", "model": "resnet20", "workers": "1", "batch": "4000"}
+        self.assertRegex(self.refusal(one_batch | {"norm": "batch"}, 1, "ulimit -v 1500000"), "GB .* one rank, .*-v")
+
+    def test_ranks_that_would_each_fit_are_refused_together(self):
+        options = self.LARGE | {"model": "resnet20", "workers": "200"}  # 220 MB for a vector of each
+        machine = "echo MemAvailable: {} kB >$g/meminfo"
+        group = "mkdir $g/memory; echo 450000000 | tee $g/memory.max >$g/memory/memory.limit_in_bytes"
+        for files, limit in [(machine.format(440_000), "machine"), (f"{machine.format(10**8)}; {group}", "container")]:
+            self.assertRegex(self.refusal(options, 2, *self.with_files(files)), f"on one host, but .*{limit} leaves 45")
+
+    def test_other_allocations_name_the_limit_too(self):
+        options = SMALL | {"dataset": "synthetic:100x100x3,10,60000,10"}
+        self.assertRegex(self.refusal(options, 1, "ulimit -v 1500000"), "needs at least 1.80 GB more, but ulimit -v")
