@@ -73,6 +73,14 @@ TEST(Results, EveryFormatHasTheColumns) {
   EXPECT_THROW(Results("/proc/no/such/folder/x", {}), Error);
 }
 
+TEST(Results, HaveNoFormulaInTheirCsv) {
+  const TemporaryFolder folder;
+  Results results(folder.path("rows"), {});
+  results.add({{"model", "=1+1"}, {"change", -0.5}});
+  results.finish();
+  EXPECT_EQ(file_bytes(folder.path("rows.csv")), "model,change\n'=1+1,-0.5\n");
+}
+
 TEST(Results, OverwriteNothing) {
   for (const std::string suffix : {".h5", ".csv", ".jsonl", ".running.txt"}) {
     TemporaryFolder folder;

@@ -43,7 +43,9 @@ std::string to_csv(const Columns& columns, bool is_heading) {
   std::string line;
   for (const auto& [name, value] : columns) {
     std::string cell = is_heading ? name : format_value(value);
-    if (cell.find_first_of(",\"\n") != std::string::npos) {
+    const bool is_formula = std::holds_alternative<std::string>(value) && cell.find_first_of("=+-@\t\r") == 0;
+    if (is_formula) cell.insert(0, 1, '\'');  // spreadsheets then show it as text
+    if (cell.find_first_of(",\"\n\r") != std::string::npos) {
       for (std::size_t at = cell.find('"'); at != std::string::npos; at = cell.find('"', at + 2))
         cell.insert(at, 1, '"');
       cell = "\"" + cell + "\"";

@@ -6,6 +6,7 @@ import csv
 from pathlib import Path
 
 from skewbench.option_values import NOT_PART_OF_A_CASE
+from skewbench.report.escaping import spreadsheet_cell
 from skewbench.results import results_file
 from skewbench.results.outcome import Outcome
 
@@ -44,9 +45,11 @@ def warnings(case: Outcome) -> list[str]:
     return list(filter(None, texts))
 
 
-def write_csv(cases: list[Outcome], path: Path | str) -> None:
-    """Writes the evaluations of all cases that have a run."""
+def write_csv(cases: list[Outcome], path: Path | str, for_spreadsheets: bool = False) -> None:
+    """Writes the evaluations of all cases that have a run. For spreadsheets, no cell begins a formula."""
     rows = [row for case in cases if case.run is not None for row in evaluation_rows(case)]
+    if for_spreadsheets:
+        rows = [{spreadsheet_cell(name): spreadsheet_cell(value) for name, value in row.items()} for row in rows]
     names = dict.fromkeys(name for row in rows for name in row)
     with open(path, "w", newline="", encoding="utf-8", errors="surrogateescape") as file:
         writer = csv.DictWriter(file, list(names))

@@ -17,6 +17,8 @@ from dataclasses import dataclass, field
 import rich.console
 import rich.table
 
+from skewbench.report.escaping import markdown_note, markdown_text, spreadsheet_cell
+
 WIDTH = 80
 FORMATS = ("text", "markdown", "latex", "csv")  # what commands offer as --format
 MAX_NAMES = 3  # in a sentence
@@ -238,14 +240,14 @@ def as_markdown(block: Block) -> str:
     """Returns a GitHub table, with the title in bold and the notes as a list."""
 
     def line(cells: list) -> str:
-        return "| " + " | ".join(str(cell).replace("|", "\\|") for cell in cells) + " |"
+        return "| " + " | ".join(markdown_text(cell, "|") for cell in cells) + " |"
 
     rule = "|" + "---|" * block.labels + "--:|" * (len(block.header) - block.labels)
     parts = ["\n".join([line(block.header), rule, *map(line, block.rows)])]
     if block.title:
-        parts.insert(0, f"**{block.title}**")
+        parts.insert(0, f"**{markdown_text(block.title.strip(), '*')}**")
     if block.notes:
-        parts.append("\n".join(f"- {note}" for note in block.notes))
+        parts.append("\n".join(f"- {markdown_note(note)}" for note in block.notes))
     return "\n\n".join(parts)
 
 
@@ -297,6 +299,10 @@ def as_csv(block: Block) -> str:
     if block.warnings:
         header.append("warning")
         rows = [[*row, unique(block.warnings.get(index, []), "; ")] for index, row in enumerate(rows)]
+    return "\n".join(map(_csv_line, [header, *rows]))
+
+
+def _csv_line(cells: list) -> str:
     output = io.StringIO()
-    csv.writer(output, lineterminator="\n").writerows([header, *rows])
-    return output.getvalue().removesuffix("\n")
+    csv.writer(output).writerow(map(spreadsheet_cell, cells))  # it quotes only the characters of its own line end
+    return output.getvalue().removesuffix("\r\n")

@@ -38,7 +38,7 @@ def write(
     """
     with report_folder.replacing(folder) as draft:
         drawings = figures.draw_figures(grid, draft / "figures", sweep.claim, formats)
-        evaluations.write_csv(sweep.cases, draft / "evaluations.csv")
+        evaluations.write_csv(sweep.cases, draft / "evaluations.csv", for_spreadsheets=True)
         write_page(
             "report/templates/report.html",
             draft,

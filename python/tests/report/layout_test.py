@@ -44,7 +44,7 @@ def test_text_with_wide_labels_fits_the_terminal():
 
 
 def test_markdown_escapes_bars():
-    assert "|---|--:|--:|\n| [b]x\\|y, <i> | 1.0±0.1 | 7 |\n\n- *: a & b" in layout.render(AWKWARD, "markdown")
+    assert "|---|--:|--:|\n| [b]x\\|y, \\<i> | 1.0±0.1 | 7 |\n\n- *: a & b" in layout.render(AWKWARD, "markdown")
 
 
 def test_latex_keeps_both_hyphens_of_an_option():

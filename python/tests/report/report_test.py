@@ -330,7 +330,7 @@ def files_in(folder):
 
 
 def test_a_full_disk_leaves_the_earlier_report(runs, monkeypatch, tmp_path):
-    def write_half(_, path):
+    def write_half(_, path, for_spreadsheets):
         path.write_text("case,sta")
         raise OSError(errno.ENOSPC, "")
 
