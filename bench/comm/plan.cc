@@ -17,7 +17,8 @@ const Sizes kDefaultSizes = {4, 256, 4 << 10, 64 << 10, 1 << 20, 16 << 20};
 const Sizes kCodecSizes = {4 << 10, 64 << 10, 1 << 20};
 const Sizes kQuickSizes = {4 << 10, 1 << 20};
 constexpr int64_t kMaxDefaultBytesPerRank = 64 << 20;  // in one vector of each of its workers
-constexpr int kMaxDefaultCodecRanks = 32;              // each rank computes the reference for all workers
+constexpr int kMaxRows = 10'000;
+constexpr int kMaxDefaultCodecRanks = 32;  // each rank computes the reference for all workers
 
 /// An operation on a topology, with the defaults of its other axes.
 struct Block {
@@ -165,6 +166,22 @@ void add_series(std::vector<Case>& cases, Case config, const Block& block, const
   }
 }
 
+/// Throws if the axes have too many combinations, repeated and impossible ones included.
+void require_few_rows(const Selection& selection) {
+  const auto count = [](const auto& axis) { return std::max(1.0, static_cast<double>(axis.size())); };
+  const double given = count(selection.memory) * count(selection.workers) * count(selection.ranks);
+  double rows = given * count(selection.operations) * count(selection.topologies) * count(selection.transports) *
+                count(selection.sizes);
+  if (rows <= kMaxRows) {  // few enough to list the blocks, whose defaults add to them
+    rows = 0;
+    for (const Block& block : selected_blocks(selection))
+      rows += given * count(given_or(selection.transports, block.transports)) *
+              count(given_or(selection.sizes, block.sizes));
+  }
+  REQUIRE(rows <= kMaxRows, "the options combine to at least {:.0f} rows, and the limit is {}; time them in parts",
+          rows, kMaxRows);
+}
+
 void add_block(std::vector<Case>& cases, const Block& block, const std::string& memory, const Selection& selection,
                const Names& hosts) {
   for (const int workers : given_or(selection.workers, {0})) {
@@ -200,6 +217,7 @@ std::vector<Case> plan_cases(const Selection& selection, const std::vector<std::
   for (Case& config : cases) config.hosts = hosts_needed(config.ranks, hosts);
   if (!cases.empty()) return cases;
   require_known_names(selection);
+  require_few_rows(selection);
   for (const std::string& memory : selection.memory)
     for (const Block& block : selected_blocks(selection)) add_block(cases, block, memory, selection, hosts);
   return cases;

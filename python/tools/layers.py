@@ -47,7 +47,7 @@ IMPORTS = [
     ["results"],
     ["data"],
     [
-        "atomic_file file_checksum file_names hdf5_file names option_values paths spinner table_file toml_file "
+        "atomic_file file_checksum file_names hdf5_file limits names option_values paths spinner table_file toml_file "
         "user_sources"
     ],
 ]

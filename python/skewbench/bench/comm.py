@@ -17,6 +17,7 @@ from skewbench.bench.target import RESULTS, Step, Target
 from skewbench.launch import launch
 from skewbench.launch.launch import option_value
 from skewbench.launch.progress import advise
+from skewbench.limits import MAX_RANKS, require_at_most
 from skewbench.paths import relative
 from skewbench.report import layout
 from skewbench.results import liveness
@@ -78,6 +79,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
     ranks = max(rank_counts, default=0) or default_ranks(target, options, nodes)
     if quick and not rank_counts and not target.cluster:
         ranks = min(ranks, MAX_QUICK_RANKS)
+    require_at_most(MAX_RANKS, ranks, "ranks", "the benchmark")
     if nodes and nodes > ranks:
         raise Error(f"{ranks} ranks are too few for {nodes} nodes")
     if ranks == 1:

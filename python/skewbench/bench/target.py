@@ -136,12 +136,12 @@ class Target:
                 lines.append(f"echo {shlex.quote(step.heading)}")
             lines.append(f"{shlex.join(self._launch_line(step))} || status=$?")
         text = cluster.header(cluster.allocation(ranks, nodes), options) + cluster_file.oversubscription_comment(lines)
-        text += "\n".join(["status=0", *lines, "exit $status"])
+        text += cluster_file.script_text(["status=0", *lines, "exit $status"])
         if self.dry_run:
-            print(text)
+            print(text, end="")
             return
         script = self.stem.with_suffix(".sh")
-        atomic_file.write_text(script, text + "\n", overwrite=False)
+        atomic_file.write_text(script, text, overwrite=False)
         job = slurm.sbatch(script)
         print(f"`squeue -j {job}` shows whether the job is still waiting, and why")
         print(f"bench {self.name}: job {job} will write {self.stem.with_suffix('.out').relative_to(paths.WORK)}")

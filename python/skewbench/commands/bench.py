@@ -13,20 +13,20 @@ import click
 from skewbench import __version__, paths
 from skewbench.bench import comm, comm_results, compare_comm, compute
 from skewbench.bench.target import Target
-from skewbench.commands.shared import POSITIVE, Group, ProgramCommand
+from skewbench.commands.shared import POSITIVE, RANKS, Group, ProgramCommand
 from skewbench.report import layout
 
 TRAIN_PARTS = ("models", "training", "memory", "start-up")
 DEVICES = {"cpu": "host", "gpu": "cuda", "host": "host", "cuda": "cuda"}
 
 
-def parse_counts(_context: click.Context, _option: click.Parameter, text: str | None) -> list[int]:
+def parse_counts(context: click.Context, option: click.Parameter, text: str | None) -> list[int]:
     """Returns the numbers of a list such as 2,4,8."""
     if text is None:
         return []
     if not re.fullmatch(r"[1-9]\d*(,[1-9]\d*)*", text):
         raise click.BadParameter(f"expected positive numbers, as in 2,4,8, not '{text}'")
-    return [int(count) for count in text.split(",")]
+    return [RANKS.convert(count, option, context) for count in text.split(",")]
 
 
 def benchmark(function: Callable[..., int]) -> Callable[..., None]:
@@ -90,7 +90,7 @@ def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
 
 @command.command("train")
 @click.option("--only", type=click.Choice(TRAIN_PARTS), multiple=True, help="Only this part; may be repeated.")
-@click.option("--ranks", type=POSITIVE, default=2, metavar="N", help="MPI processes. [2]")
+@click.option("--ranks", type=RANKS, default=2, metavar="N", help="MPI processes. [2]")
 @click.option("--data", metavar="DIR", help="The folder of Fashion-MNIST, if not the default.")
 @benchmark
 def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | None) -> int:

@@ -11,10 +11,12 @@ from typing import Any
 
 import click
 
-from skewbench import Error, names, paths
+from skewbench import Error, limits, names, paths
 from skewbench.launch import launch
 
 POSITIVE = click.IntRange(min=1)
+JOBS = click.IntRange(1, limits.MAX_JOBS)
+RANKS = click.IntRange(1, limits.MAX_RANKS)
 
 
 class Group(click.Group):
@@ -98,14 +100,14 @@ def check_overrides(_context: click.Context, _option: click.Parameter, texts: tu
 
 
 jobs = click.option(
-    "--jobs", type=POSITIVE, metavar="N", help="Number of runs to execute in parallel. [1, or enough to use all GPUs]"
+    "--jobs", type=JOBS, metavar="N", help="Number of runs to execute in parallel. [1, or enough to use all GPUs]"
 )
 jobs_on_all_cores = click.option(
-    "--jobs", type=POSITIVE, metavar="N", help="Number of runs to execute in parallel. [one per core]"
+    "--jobs", type=JOBS, metavar="N", help="Number of runs to execute in parallel. [one per core]"
 )
 ranks = click.option(
     "--ranks",
-    type=POSITIVE,
+    type=RANKS,
     metavar="N",
     help="MPI processes per case, at most one per worker. [from the file, else cores / jobs, or one GPU]",
 )

@@ -18,7 +18,7 @@ from pathlib import Path
 import click
 
 from skewbench import Error, file_names, paths
-from skewbench.commands.shared import POSITIVE, ProgramCommand, error_text
+from skewbench.commands.shared import RANKS, ProgramCommand, error_text
 from skewbench.launch import launch, progress
 from skewbench.sweep.driver import KEPT_LINES, first_cause
 
@@ -208,7 +208,7 @@ def _resolve_example(word: str) -> str:
 @click.command(cls=ProgramCommand, program="train")
 @click.option(
     "--ranks",
-    type=POSITIVE,
+    type=RANKS,
     metavar="N",
     help="MPI processes. Results do not depend on their number. [one per core or GPU, at most one per worker]",
 )

@@ -11,6 +11,7 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error, paths
+from skewbench.limits import MAX_CASES, require_at_most
 from skewbench.names import in_lower_case, unknown
 from skewbench.toml_file import read_toml
 
@@ -169,6 +170,8 @@ def read_entries(path: Path | str, rules: Rules) -> list[Entry]:
     entries = [_parse_entry(name, table, f'{path} ["{name}"]', rules) for name, table in read_toml(path).items()]
     if not entries:
         raise Error(f"{path} has no entry")
+    settings = sum(len(each) for entry in entries for each in entry.settings.values())
+    require_at_most(MAX_CASES, settings * len(rules.seeds), "cases", path)
     return entries
 
 

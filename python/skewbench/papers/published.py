@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from skewbench import Error, names, paths, table_file
+from skewbench.limits import MAX_CASES, require_at_most
 from skewbench.papers import published_steps
 from skewbench.papers.published_steps import PublishedSteps
 from skewbench.report import metrics
@@ -237,7 +238,9 @@ def _as_text(options: dict) -> dict[str, str]:
 
 def _read_cells(content: dict, where: str) -> list[PublishedCell]:
     numbers = [number for file in as_list(content["csv"]) for number in read_csv(PUBLISHED / file)]
+    require_at_most(MAX_CASES, len(content["row"]) * len(content["column"]), "cells", where)
     cells = []
+    cases = 0
     for row in content["row"]:
         for column in content["column"]:
             if "columns" in row and column["label"] not in row["columns"]:
@@ -247,6 +250,8 @@ def _read_cells(content: dict, where: str) -> list[PublishedCell]:
                 wanted = content.get("published", {}) | column["published"] | row["published"]
                 number = select(numbers, wanted, f"{where}, cell '{row['label']}/{column['label']}'")
             cells.append(_make_cell(content, row, column, number))
+            cases += len(cells[-1].seeds)
+            require_at_most(MAX_CASES, cases, "cases or more", where)
     return cells
 
 
@@ -288,6 +293,7 @@ def _make_cell(content: dict, row: dict, column: dict, number: dict) -> Publishe
     exact = published_steps.read(number) if content.get("exact") else None
     seeds = list(exact.steps) if exact else keys["seeds"]
     if isinstance(seeds, int):
+        require_at_most(MAX_CASES, seeds, "seeds", f"the cell '{row['label']}/{column['label']}'")
         seeds = list(range(1, seeds + 1))
     return PublishedCell(
         row=row["label"],

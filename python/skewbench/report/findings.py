@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 import numpy as np
 
 from skewbench import Error
+from skewbench.limits import MAX_CASES, require_at_most
 from skewbench.names import unknown
 from skewbench.option_values import as_text, same_value
 from skewbench.report import metrics
@@ -18,7 +19,7 @@ from skewbench.results import user_code
 from skewbench.results.outcome import UNSTATED, Outcome
 from skewbench.results.results_file import CLOCK, OLD_CLOCK, SUBOPTIMALITY, Run
 from skewbench.results.stored import StoredRun
-from skewbench.toml_file import as_list, combinations
+from skewbench.toml_file import as_list, combinations, count_combinations
 
 SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED = "supported", "inconclusive", "not supported"
 BEST_FIRST = (SUPPORTED, INCONCLUSIVE, NOT_SUPPORTED)
@@ -75,7 +76,7 @@ class Finding:
         baselines = as_list(keys.get("over", keys.get("minus", [])))
         self.signs = np.array([1] * len(own) + [-1] * len(baselines))
         self.variants = []  # (the options of a variant of the baselines, the terms)
-        for variant in combinations(keys.get("each", {})):
+        for variant in combinations([keys.get("each", {})], where):
             selections = own + [baseline | variant for baseline in baselines]
             self.variants.append((variant, [_term(cases, selection, where) for selection in selections]))
 
@@ -186,6 +187,8 @@ def check_keys(keys: dict, where: str) -> None:
                 raise Error(f"{where}: '{key}' has the wrong type: {value}")
             if isinstance(item, dict) and [] in item.values():
                 raise Error(f"{where}: '{key}' has an empty list: {value}")
+            if isinstance(item, dict):
+                require_at_most(MAX_CASES, count_combinations(item), "cases", f"{where}: '{key}'")
     if not {"statement", "metric", "of"} <= keys.keys() or keys["of"] == []:
         raise Error(f"{where} needs 'statement', 'metric' and 'of'")
     if "minus" in keys and "over" in keys:
@@ -203,7 +206,7 @@ def _term(cases: list[Outcome], selection: dict, where: str) -> dict[str, list[O
     by_seed = defaultdict(list)
     for case in _matching(cases, selection):
         by_seed[case.options.get("seed", UNSTATED["seed"])].append(case)
-    expected = len(combinations(selection))
+    expected = count_combinations(selection)
     counts = [len(found) for found in by_seed.values()]
     for count in counts or [0]:
         if count != expected:

@@ -14,15 +14,17 @@ from pathlib import Path
 from skewbench import Error
 from skewbench.launch import launch
 from skewbench.launch.progress import note, say
+from skewbench.limits import MAX_RANKS
 from skewbench.names import unknown
 from skewbench.paths import BUILD, IN_CLONE, WORK, build_advice, find, lacks_cuda, relative
 from skewbench.sweep import case_state, sweep_cases
 from skewbench.sweep.case import Case
-from skewbench.toml_file import read_toml, with_lower_keys
+from skewbench.toml_file import read_toml, reject_control_characters, with_lower_keys
 
 TYPE_NAMES = {str: "a string", int: "a non-negative integer", list: "a list of strings"}
 # Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
 FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
+COUNTS = ("nodes", "ranks-per-node", "threads-per-rank", "gpus-per-rank", "gpus-per-case", "cases-per-node")
 MAX_WARNING_SECONDS = 65535  # the limit of sbatch's --signal
 # Slurm may send the warning 60 s early, and a run must start up. A job that is warned before that is requeued forever.
 MIN_SECONDS_BEFORE_WARNING = 120
@@ -129,7 +131,7 @@ class Cluster:
         if self.modules:
             lines.append(f"module load {shlex.join(self.modules)} || {without_modules}")
         lines.append(f"cd {work} || exit")
-        return "\n".join(lines) + "\n"
+        return script_text(lines)
 
     def find_launcher(self, program: Path) -> launch.Launcher:
         """Returns the launcher with which a job starts `program`. Raises Error."""
@@ -177,6 +179,15 @@ class Cluster:
             note("the job needs a GPU, but the cluster file has no 'gpus-per-rank'")
 
 
+def script_text(lines: list[str]) -> str:
+    """Joins lines of a job script or of its list of cases. Raises Error if a name would break one in two.
+
+    Quotes are not enough, because sbatch and the job read these files by lines.
+    """
+    reject_control_characters([line.expandtabs() for line in lines], "a line of the job script")
+    return "".join(f"{line}\n" for line in lines)
+
+
 def oversubscription_comment(launch_lines: list[str]) -> str:
     """Returns the comment with which a job script explains --oversubscribe, or "" if no line has that option."""
     return OVERSUBSCRIPTION if any("--oversubscribe" in line for line in launch_lines) else ""
@@ -194,6 +205,8 @@ def read_cluster(path: str | Path) -> Cluster:
             raise Error(f"{path}: '{name}' must be {TYPE_NAMES[kinds[name]]}, not {value!r}")
         if name in ("nodes", "ranks-per-node", "threads-per-rank", "gpus-per-case") and value == 0:
             raise Error(f"{path}: '{name}' must be at least 1, not 0")
+        if name in COUNTS and value > MAX_RANKS:
+            raise Error(f"{path}: '{name}' must be at most {MAX_RANKS:,}, not {value:,}")
     cluster = Cluster(**{name.replace("-", "_"): value for name, value in table.items()})
     if not cluster.time:
         raise Error(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")

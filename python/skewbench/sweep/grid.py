@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import itertools
+import math
 import os
 import re
 from collections.abc import Iterable
@@ -9,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error, toml_file
+from skewbench.limits import MAX_CASES, require_at_most
 from skewbench.sweep import expansion, sweep_file
 from skewbench.sweep.case import Case
 
@@ -30,8 +33,11 @@ def expand(options: dict, cases: Iterable[dict] | None, scratch: Path) -> list[R
     Raises:
         Error: if the driver rejects any combination.
     """
-    grids = [{name: _values(name, value) for name, value in table.items()} for table in _tables(options, cases)]
-    combinations = [combination for grid in grids for combination in toml_file.combinations(grid)]
+    tables = _tables(options, cases)
+    count = sum(math.prod(map(_count, table.values())) for table in tables)
+    require_at_most(MAX_CASES, count, "cases", "skewbench.train")
+    grids = [{name: _values(name, value) for name, value in table.items()} for table in tables]
+    combinations = toml_file.combinations(grids, "skewbench.train")
     files: dict[tuple[str, int], str] = {}
     choices = [_driver_options(combination, scratch, files) for combination in combinations]
     file = sweep_file.SweepFile({"name": "skewbench.train", "grid": [{}]})
@@ -80,12 +86,22 @@ def _unnamed_settings(request: Request) -> tuple:
 def _tables(options: dict, cases: Iterable[dict] | None) -> list[dict]:
     if cases is None:
         return [options]
-    tables = list(cases)
+    tables = list(itertools.islice(cases, MAX_CASES + 1))
+    if len(tables) > MAX_CASES:
+        raise Error(f"cases= has more than the limit of {MAX_CASES:,} cases")
     if not tables or not all(isinstance(table, dict) for table in tables):
         raise Error("cases= must be a list of dicts, such as [dict(algorithm='relaysgd', topology='chain')]")
     if any("out" in table for table in tables):
         raise Error("out= holds for all cases, so call train once for each folder")
     return [options | {name.replace("-", "_"): value for name, value in table.items()} for table in tables]
+
+
+def _count(value: object) -> int:
+    """Returns the length of _values(), at least 1, without listing them."""
+    if isinstance(value, range):  # len() overflows
+        return max(1, -((value.start - value.stop) // value.step))
+    shape: tuple = (len(value),) if isinstance(value, (list, tuple)) else getattr(value, "shape", ())
+    return max([1, *shape[:1]])
 
 
 def _values(name: str, value: object) -> list:

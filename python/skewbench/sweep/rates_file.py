@@ -14,6 +14,7 @@ from skewbench import Error, atomic_file, file_checksum, paths, user_sources
 from skewbench.option_values import same_value
 from skewbench.toml_file import read_toml
 
+MAX_BYTES = 100_000_000  # tuning only appends to the file
 HEADER = """# Chosen by `skewbench sweep tune`. Each comment lists the learning rates that were tried.
 # Each is valid for the options in its key, with the `case`, the `trials` and the driver's `defaults` above it.
 """
@@ -35,7 +36,7 @@ def read(path: Path | None) -> list[Rate]:
     """Returns the learning rates in a file, which need not exist. Raises Error."""
     if not path or not path.exists():
         return []
-    content = read_toml(path)
+    content = read_toml(path, MAX_BYTES)
     rates = []
     try:
         for section in [*content.pop("tuned", []), {"case": {}, "trials": {}, "rates": content}]:

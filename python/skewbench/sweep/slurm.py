@@ -23,7 +23,14 @@ from skewbench.paths import BUILD, relative
 from skewbench.results import liveness
 from skewbench.sweep import case_state, sweep_cases, sweeps
 from skewbench.sweep.case import Case
-from skewbench.sweep.cluster_file import Allocation, Cluster, check_warning, oversubscription_comment, read_cluster
+from skewbench.sweep.cluster_file import (
+    Allocation,
+    Cluster,
+    check_warning,
+    oversubscription_comment,
+    read_cluster,
+    script_text,
+)
 from skewbench.sweep.expansion import Sweep
 from skewbench.sweep.job_files import JobFiles
 from skewbench.sweep.runner import note_named_builds
@@ -278,6 +285,7 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
 
     files = JobFiles(due, folder / "slurm")
     arrays = _job_arrays(due, cluster, folder, sweep.ranks, files, dry_run)
+    script_text([line for array in arrays for line in array.lines])  # refuses before any array is submitted
     if dry_run:
         _print_job(sweep.name, cluster, arrays[0], _next_script(folder))
         _print_summary(sweep.name, arrays)
@@ -323,8 +331,9 @@ def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], snapshot
 
 def _submit_array(name: str, cluster: Cluster, array: JobArray, script: Path, after: Sequence[str]) -> str:
     cases = script.with_suffix(".txt")
-    atomic_file.write_text(cases, "".join(f"{line}\n" for line in array.lines), overwrite=True)
-    atomic_file.write_text(script, array.script(name, cluster, script), overwrite=False)
+    text = array.script(name, cluster, script)
+    atomic_file.write_text(cases, script_text(array.lines), overwrite=True)
+    atomic_file.write_text(script, text, overwrite=False)
     try:
         job = sbatch(script, after)
     except TooManyJobs:  # after other errors, such as a timeout, the job may exist and need its files

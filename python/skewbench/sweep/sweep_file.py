@@ -9,6 +9,7 @@ from pathlib import Path
 
 from skewbench import Error, paths, user_sources
 from skewbench.file_names import LAUNCH
+from skewbench.limits import MAX_CASES, MAX_RANKS, require_at_most
 from skewbench.names import unknown
 from skewbench.option_values import KEEP_THE_RATE, same_value
 from skewbench.report import findings
@@ -70,7 +71,7 @@ class SweepFile:
         self.rates = self.tune.pop("lr", [])  # the learning rates that tuning tries
         self.borrowed = as_list(self.tune.pop("borrow", []))  # options in which the tuned case may differ
         self.grids = [with_lower_keys(grid) for grid in content["grid"]]
-        self.choices = [choice for grid in self.grids for choice in combinations(grid)]
+        self.choices = combinations(self.grids, self.path)
         if "tune" in content:
             self._check_tune()
 
@@ -243,6 +244,7 @@ class SweepFile:
             raise Error(
                 f"{self.path} [tune]: 'lr' must be a grid of two or more increasing learning rates, not {rates}"
             )
+        require_at_most(MAX_CASES, len(rates), "learning rates", f"{self.path} [tune]")
         if "seed" not in self.tune:
             return
         seeds = [(self.defaults | choice).get("seed") for choice in self.choices]
@@ -280,6 +282,7 @@ def _check_structure(content: dict, path: Path | str) -> None:
             raise Error(f"{path}: '{key}' has the wrong type")
         if key in ("ranks", "timeout") and not value > 0:
             raise Error(f"{path}: '{key}' must be positive, not {value}")
+    require_at_most(MAX_RANKS, content.get("ranks", 1), "ranks", path)
     for key in ("name", "grid"):
         if not content.get(key):
             raise Error(f"{path} needs '{key}'")
