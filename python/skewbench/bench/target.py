@@ -132,8 +132,7 @@ class Target:
         options = [f"--job-name=bench-{self.name}", slurm.output_option(RESULTS, f"{self.stem.name}.out")]
         lines = []
         for step in steps:
-            if step.heading:
-                lines.append(f"echo {shlex.quote(step.heading)}")
+            lines += [f"echo {shlex.quote(line)}" for line in step.heading.splitlines()]
             lines.append(f"{shlex.join(self._launch_line(step))} || status=$?")
         text = cluster.header(cluster.allocation(ranks, nodes), options) + cluster_file.oversubscription_comment(lines)
         text += cluster_file.script_text(["status=0", *lines, "exit $status"])

@@ -12,8 +12,8 @@ LINK = re.compile(r"\][(\[:]|\[[\^!]|^\[[ xX]\]")
 BLOCK_START = re.compile(r"^(\d*)((?<=\d)[.)](?= |$)|(?<!\d)(?:[#>]|[-+*](?=[- ]|$)))")
 FORMULA_START = re.compile(r"[\t\r]|\s*[-=+@]")
 NUMBER = r"(\d+\.?\d*(e[-+]?\d+)?|inf|nan)"
-# A signed number as the tables print it, or the dash of an empty cell.
-SIGNED_NUMBER = re.compile(rf"-|[-+]{NUMBER}( ± {NUMBER})?[ %*†‡]*")
+# A signed number or interval as the tables print it, with its unit, or the dash of an empty cell.
+SIGNED_NUMBER = re.compile(rf"-|[-+]{NUMBER}( (±|to) [-+]?{NUMBER})?( [a-z]+)?[ %*†‡]*")
 
 
 def markdown_text(text: object, special: str = "") -> str:

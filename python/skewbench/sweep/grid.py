@@ -6,7 +6,7 @@ import itertools
 import math
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sized
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -100,8 +100,8 @@ def _count(value: object) -> int:
     """Returns the length of _values(), at least 1, without listing them."""
     if isinstance(value, range):  # len() overflows
         return max(1, -((value.start - value.stop) // value.step))
-    shape: tuple = (len(value),) if isinstance(value, (list, tuple)) else getattr(value, "shape", ())
-    return max([1, *shape[:1]])
+    is_sequence = isinstance(value, (list, tuple)) or getattr(value, "ndim", 0) > 0
+    return max(1, len(value)) if is_sequence and isinstance(value, Sized) else 1
 
 
 def _values(name: str, value: object) -> list:

@@ -41,7 +41,7 @@ def test_ordinary_text_and_the_commands_of_notes_are_unchanged():
 
 @pytest.mark.parametrize("name", ["=1+1", "+A1", "-1+1", "@SUM(1)", "\t=1", "\r=1", " =1"])
 def test_no_cell_is_a_formula(name):
-    others = [-1.5, "-1.5", "-2e-05", "+3", "-1.2 ± 0.3", "-", "a\r=1"]
+    others = [-1.5, "-1.5", "-2e-05", "+3", "-1.2 ± 0.3", "-0.4 to -0.1", "-2 points", "-", "a\r=1"]
     text = layout.as_csv(layout.Block("", [name], [[name, *others]]))
     assert list(csv.reader(io.StringIO(text, newline=""))) == [[f"'{name}"], [f"'{name}", *map(str, others)]]
 
