@@ -92,19 +92,26 @@ std::optional<Default> default_weights(const UserOptions& user) {
                  reason + "; choose a fixed, undirected --topology, or state --weights metropolis to run it anyway"};
 }
 
+/// Returns whether some workers may train on far fewer batches than others.
+bool some_train_rarely(const UserOptions& user) {
+  const Options& options = user.options;
+  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
+  const auto parameter = [&](const char* name, double absent) {
+    return algorithm.parameters.has(name) ? algorithm.parameters.number(name) : absent;
+  };
+  if (!options.is_default("absence") || parameter("fraction", 1) < 1) return true;
+  if (parameter("busy", 0) > 0 && parameter("busy", 0) < worker_count(user)) return true;
+  const std::set<std::string> unequal_shards = {"file", "groups", "quantity", "similar"};
+  if (parameter("epochs", 0) > 0 && unequal_shards.contains(split_argument(options.text("skew")).name)) return true;
+  const bool speeds_differ = options.text("sample-time").find_first_of(",:") != std::string::npos;
+  return algorithm.entry.is_asynchronous && (speeds_differ || !options.is_default("network"));
+}
+
 /// A worker that trains rarely would be evaluated with running statistics that do not fit the model.
 std::optional<Default> default_running_stats(const UserOptions& user) {
-  const Options& options = user.options;
-  const std::string norm = split_argument(options.text("norm")).name;
-  if (!parse_python_file(options.text("model")) && !find_norm(norm).has_running_statistics) return {};
-  const ChosenAlgorithm algorithm = find_algorithm(options.text("algorithm"));
-  const Parameters& parameters = algorithm.parameters;
-  const bool is_sampled =
-      (parameters.has("fraction") && parameters.number("fraction") < 1) ||
-      (parameters.has("busy") && parameters.count("busy") > 0 && parameters.count("busy") < worker_count(user));
-  const bool speeds_differ =
-      options.text("sample-time").find_first_of(",:") != std::string::npos || !options.is_default("network");
-  if (!is_sampled && options.is_default("absence") && !(algorithm.entry.is_asynchronous && speeds_differ)) return {};
+  const bool may_have_statistics = parse_python_file(user.options.text("model")) ||
+                                   find_norm(split_argument(user.options.text("norm")).name).has_running_statistics;
+  if (!may_have_statistics || !some_train_rarely(user)) return {};
   return Default{"mixed", "because some workers train rarely"};
 }
 

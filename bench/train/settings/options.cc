@@ -32,7 +32,7 @@ const std::vector<OptionGroup>& case_options() {
         {"running-stats", "local",
          "Batch norm's running statistics: local | mixed (exchanged like parameters) | sparse (through the threshold "
          "of gaia or the top-k of dgc, with momentum 0.001 instead of 0.1; a negative variance ends the run) | "
-         "frozen. Defaults to mixed if workers are sampled, absent, or asynchronous at different speeds."}}},
+         "frozen. Defaults to mixed if some workers train rarely, as sampled or absent ones do."}}},
       {"Communication",
        {{"workers", "16",
          "Number of workers. Each has its own data and model. A graph of fixed size replaces the default.", kCommon},

@@ -29,6 +29,7 @@ class FairDefaults(TrainTest):
             ("--algorithm fedavg:fraction=0.1 --norm batch", "running-stats", "mixed", "local"),
             ("--algorithm fedbuff:busy=2 --norm batch_renorm", "running-stats", "mixed", "local"),
             ("--algorithm ad_psgd --sample-time uniform:0.001:0.1 --norm batch", "running-stats", "mixed", "local"),
+            ("--algorithm fedavg:epochs=1 --skew quantity:1 --norm batch", "running-stats", "mixed", "local"),
             ("--absence random:5:50 --norm batch", "running-stats", "mixed", "local"),
             ("--skew label:80", "shard-order", "random", "sequential"),
             ("--skew label-mod --workers 5", "shard-order", "random", "sequential"),
