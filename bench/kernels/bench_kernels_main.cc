@@ -92,7 +92,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--models", line.models, "Shape files to run, e.g. lenet,resnet20")->delimiter(',');
   app.add_option("--batches", line.batches, "Batch sizes")
       ->delimiter(',')
-      ->check(CLI::PositiveNumber)
+      ->check(CLI::Range(1, 65'536))
       ->capture_default_str();
   app.add_option("--place", line.place, "Where to run the kernels")
       ->transform(place_name)
