@@ -27,6 +27,9 @@ class Algorithm {
   /// For algorithms that average periodically: the steps since the last average. They must also average if
   /// ctx.ends_last_round(), and set AlgorithmEntry::ends_round.
   virtual int64_t steps_since_average() const { return 0; }
+  /// Tells before each step whether the run waits for an average, in order to stop. An algorithm needs this only if
+  /// its rounds do not end with one.
+  virtual void set_awaits_average(bool) {}
   /// The element count of the largest all-reduce. The result reports the algorithm that is simulated for it.
   virtual int64_t all_reduce_length(int64_t model_length) const { return model_length; }
   /// A message for the start of the log, or "".

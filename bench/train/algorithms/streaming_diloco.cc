@@ -6,6 +6,7 @@
 //   x_ip = (1 - alpha) z_p + alpha x_ip
 // alpha = 0 discards what the fragment has learnt during the delay.
 // With --last-round average, all fragments are due after the run's last step, without delay and with alpha = 0.
+// Once a run has met the target of --stop-at, they all are when the next one is.
 // With one fragment, no delay and alpha = 0 it is bit-identical to diloco.
 //
 // Douillard et al., "Streaming DiLoCo with overlapping communication", 2025, as in pytorch/torchft,
@@ -16,6 +17,14 @@
 #include "comm/all_reduce/all_reduce.h"
 
 namespace skewbench::train {
+
+namespace {
+
+bool rounds_make_models_equal(const Parameters& parameters) {
+  return parameters.count("fragments") == 1 && parameters.number("alpha") == 0;
+}
+
+}  // namespace
 
 template <class T>
 struct StreamingDiLoCo : Algorithm {
@@ -43,24 +52,31 @@ struct StreamingDiLoCo : Algorithm {
   T *const outer = ctx.shared_vector("outer_model"), *const momentum = ctx.shared_vector("outer_momentum");
   T* const mean = ctx.shared_vector("travelling_mean");
   std::deque<all_reduce::AllReduce<T>> reductions;  // [fragment]
+  const bool equalises = rounds_make_models_equal(ctx.parameters());
+  bool awaits_average = false;
 
   int64_t all_reduce_length(int64_t model_length) const override { return model_length / parts; }
+  void set_awaits_average(bool awaits) override { awaits_average = awaits; }
+  bool are_all_fragments_due() const {
+    return ctx.ends_last_round() || (awaits_average && !equalises && ctx.steps_into_round(gap) == 0);
+  }
   int64_t steps_since_average() const override {
-    if (ctx.ends_last_round()) return 0;
+    if (are_all_fragments_due()) return 0;
     const int64_t done = ctx.step() + 1;
+    if (ctx.hyper().averages_last_round && !equalises) return done;
     return parts == 1 || done < gap ? done % gap : 0;  // with several fragments, no step is a better end than another
   }
 
   std::string closing_warning() override {
     const int64_t averaged = (ctx.step() + 1) / gap;
-    if (ctx.ends_last_round() || averaged == 0 || averaged >= parts)
+    if (are_all_fragments_due() || averaged == 0 || averaged >= parts)
       return "";  // the driver warns of a run without any average
     return fmt::format("the run ends when only {} of {} fragments have been averaged", averaged, parts);
   }
 
   void step() override {
     ctx.for_each_worker_in_parallel([&](int i) { local.take(i, ctx.x(i)); });
-    if (ctx.ends_last_round()) return average_all_fragments();
+    if (are_all_fragments_due()) return average_all_fragments();
     const int64_t done = ctx.step() + 1, fragment = ctx.step() / gap % parts;
     if ((done + delay) % gap == 0) send(fragment);
     if (done % gap == 0) merge(fragment, alpha);
@@ -125,8 +141,7 @@ const Registered<StreamingDiLoCo> streaming_diloco{
      .has_own_weights = true,
      .uses_all_reduce = true,
      .ends_round = [](const Parameters& parameters, int64_t steps) {
-       const bool makes_models_equal = parameters.count("fragments") == 1 && parameters.number("alpha") == 0;
-       return makes_models_equal && is_multiple_of_every(parameters, steps);
+       return rounds_make_models_equal(parameters) && is_multiple_of_every(parameters, steps);
      }}};
 
 }  // namespace skewbench::train

@@ -81,6 +81,8 @@ class TypedCaseRunner : public CaseRunner {
     if (verdict_.empty() && step_ >= steps_) finish_normally();
     if (verdict_.empty()) run_.trainer.begin_step(run_.ctx.samples().epoch_after(step_));
     intervals_before_ = elapsed_intervals();
+    awaits_average_ = is_target_pending();
+    algorithm().set_awaits_average(awaits_average_);
     return verdict_.empty();
   }
 
@@ -90,7 +92,8 @@ class TypedCaseRunner : public CaseRunner {
     if (settings_.trajectory) result_.append_trajectory();
     progress_.step(step_);
     const auto next = std::ranges::lower_bound(evaluations_, step_);
-    const bool is_due = step_ == *next || elapsed_intervals() > intervals_before_ || ends_round_of_target();
+    const bool is_due =
+        step_ == *next || elapsed_intervals() > intervals_before_ || (awaits_average_ && is_end_of_round());
     const std::string divergence = is_due ? measurements_.first_divergence() : measurements_.known_divergence(step_);
     if (!divergence.empty()) {
       evaluate(/*full=*/false);
@@ -137,12 +140,12 @@ class TypedCaseRunner : public CaseRunner {
     return last_row().step == step_ && measurements_.meets_target(last_row()) && !must_finish_round;
   }
 
-  /// Returns whether this step ends a round within which an evaluation has met the target of --stop-at.
-  bool ends_round_of_target() const {
-    if (!settings_.hyper.averages_last_round || !is_end_of_round()) return false;
+  /// Returns whether the latest evaluation has met the target of --stop-at within a round, whose end is evaluated too.
+  bool is_target_pending() const {
     const std::vector<EvaluationRow>& rows = restarts_.past().rows;
-    const auto later = std::ranges::lower_bound(rows, step_, {}, &EvaluationRow::step);
-    return later != rows.begin() && measurements_.meets_target(*std::prev(later));
+    const auto later = std::ranges::upper_bound(rows, step_, {}, &EvaluationRow::step);
+    return settings_.hyper.averages_last_round && later != rows.begin() &&
+           measurements_.meets_target(*std::prev(later));
   }
 
   bool is_end_of_round() const { return run_.trainer.algorithm().steps_since_average() == 0; }
@@ -204,6 +207,7 @@ class TypedCaseRunner : public CaseRunner {
   int64_t step_, steps_;              // done, and in total
   std::vector<int64_t> evaluations_;  // the steps that are followed by an evaluation
   double intervals_before_ = 0;       // elapsed_intervals() before this step
+  bool awaits_average_ = false;       // is_target_pending() before this step
   std::string verdict_;
 };
 
