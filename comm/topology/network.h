@@ -67,7 +67,9 @@ std::string with_file_prefix(const std::string& name);
 /// Reads a file of links, as docs/networks.md describes it. Throws with the line number for a wrong entry,
 /// and for a missing pair of the sites that the workers occupy.
 Sites read_sites(const std::string& path, int workers);
-/// Returns a warning if `network`, as make_network() takes it, is a file with more sites than workers. Otherwise "".
+/// Returns the number of sites if `network`, as make_network() takes it, is a file. Otherwise 0.
+int sites_in_file(const std::string& network);
+/// Returns a warning if that file has more sites than workers. Otherwise "".
 std::string unused_sites_warning(const std::string& network, int workers);
 /// Returns the site indices, sorted numerically if the names differ only in their numbers, and otherwise unsorted.
 std::vector<int> site_order(const std::vector<Site>& sites);

@@ -182,15 +182,19 @@ std::vector<int> site_order(const std::vector<Site>& sites) {
   return order;
 }
 
-std::string unused_sites_warning(const std::string& network, int workers) {
-  constexpr std::size_t kMaxNames = 3;
+int sites_in_file(const std::string& network) {
   const NameWithArgument typed = split_argument(with_file_prefix(network));
   std::error_code ignored;
-  if (typed.name != "file" || !std::filesystem::is_regular_file(typed.argument, ignored))
-    return "";  // a pipe is read once
+  const bool can_be_read_again = std::filesystem::is_regular_file(typed.argument, ignored);  // unlike a pipe
+  return typed.name == "file" && can_be_read_again ? read_link_rows(typed.argument).site_count() : 0;
+}
+
+std::string unused_sites_warning(const std::string& network, int workers) {
+  constexpr std::size_t kMaxNames = 3;
+  if (sites_in_file(network) <= workers) return "";
+  const NameWithArgument typed = split_argument(with_file_prefix(network));
   const LinkRows rows = read_link_rows(typed.argument);
   std::vector<std::string> unused = rows.unused_sites(workers);
-  if (unused.empty()) return "";
   const std::string more = unused.size() > kMaxNames ? fmt::format(" and {} more", unused.size() - kMaxNames) : "";
   unused.resize(std::min(unused.size(), kMaxNames));
   return fmt::format("only {} of the {} sites of {} have a worker (unused: {}{})", workers, rows.site_count(),

@@ -54,9 +54,8 @@ std::optional<Default> default_workers(const UserOptions& user) {
   if (const auto size = topology::fixed_size(located_topology(user)))
     return Default{std::to_string(*size), "the size of the graph"};
   if (const std::string& network = user.options.text("network"); network.starts_with("file:")) {
-    const std::string unused = topology::unused_sites_warning(
-        "file:" + partitions::path_of_file(network, user.data_folder), std::max(worker_count(user), user.ranks));
-    if (!unused.empty()) return Default{"", "by default, " + unused + "; state --workers"};
+    const int sites = topology::sites_in_file("file:" + partitions::path_of_file(network, user.data_folder));
+    if (sites > std::max(worker_count(user), user.ranks)) return Default{std::to_string(sites), "one per site"};
   }
   if (user.ranks > user.options.integer("workers")) return Default{std::to_string(user.ranks), "one per rank"};
   return {};
@@ -112,6 +111,7 @@ std::optional<Default> default_running_stats(const UserOptions& user) {
   const bool may_have_statistics = parse_python_file(user.options.text("model")) ||
                                    find_norm(split_argument(user.options.text("norm")).name).has_running_statistics;
   if (!may_have_statistics || !some_train_rarely(user)) return {};
+  if (!reason_to_reject(find_algorithm(user.options.text("algorithm")), "running-stats", "mixed").empty()) return {};
   return Default{"mixed", "because some workers train rarely"};
 }
 

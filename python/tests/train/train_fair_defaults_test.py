@@ -56,6 +56,7 @@ class FairDefaults(TrainTest):
             "--algorithm slowmo --epochs 49steps",
             "--algorithm skewscout",
             "--algorithm ad_psgd --norm batch",
+            "--algorithm no_communication --absence random:5:50 --norm batch",
             "--dataset quadratics --stop-at 1e-6",
         ]:
             with self.subTest(options):
@@ -70,10 +71,12 @@ class FairDefaults(TrainTest):
                 options = f"--algorithm {algorithm} --topology {topology}"
                 self.assert_refused("state --weights metropolis", *options.split())
                 self.assertIn(topology, self.case(f"{options} --weights metropolis"))
+
+    def test_every_site_of_a_network_file_gets_a_worker(self):
         path = self.folder / "links.csv"
         links = "".join(f"s{i},s{j},1ms,1GB/s\n" for i in range(17) for j in range(i))
         path.write_text("from,to,latency,bandwidth\n" + links)
-        self.assert_refused("16 of the 17 sites.*state --workers", "--network", str(path))
+        self.assertIn("/n17/", self.case(f"--network {path}"))
         self.assertIn("/n16/", self.case(f"--network {path} --workers 16"))
 
     def test_a_round_that_is_cut_short_ends_like_a_round_of_that_length(self):
@@ -82,11 +85,11 @@ class FairDefaults(TrainTest):
         names += ["streaming_diloco:every={},fragments=1,delay=0"]
         for name in names:
             with self.subTest(name):
-                cut, attributes, _ = self.train(*small(algorithm=name.format(5), epochs="3steps"), "--trajectory")
+                cut, _, log = self.train(*small(algorithm=name.format(5), epochs="3steps"), "--trajectory")
                 whole, _, _ = self.train(*small(algorithm=name.format(3), epochs="3steps"), "--trajectory")
                 for dataset in ("step", "trajectory", "payload_bytes"):
                     self.assertEqual(cut[dataset].tobytes(), whole[dataset].tobytes(), dataset)
-                self.assertNotIn("average", attributes.get("warning", ""))
+                self.assertNotRegex(log, "WARNING.*average")
 
     def test_only_the_last_step_changes_and_it_makes_the_models_equal(self):
         for name in [
@@ -124,6 +127,12 @@ class FairDefaults(TrainTest):
         self.assertEqual(rows["step"].tolist(), [0, 11, 22, 25])
         self.assertEqual(len(set(rows["loss"][-1])), 1)
         self.assertEqual(self.train(*options, "--last-round", "open")[0]["step"].tolist(), [0, 11])
+
+    def test_a_target_makes_streaming_diloco_average_all_fragments(self):
+        options = small(dataset=DATA, model="logistic", algorithm="streaming_diloco:every=20,fragments=2")
+        rows = self.train(*options, "--eval-every", "13steps", "--stop-at", "30%")[0]
+        self.assertEqual(rows["step"].tolist(), [0, 13, 20])
+        self.assertEqual(len(set(rows["loss"][-1])), 1)
 
     def test_the_log_names_a_sample_of_the_workers(self):
         log = self.train(*small(), "--eval-workers", "3")[2]
