@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 _MODULES = {"TorchTask": "pytorch.tasks.torch_task", "train": "api", "read": "api", "load": "pytorch.saved_model"}
 __all__ = ["Error", "is_replica", *_MODULES]
 
-is_replica = False  #: True in the process that repeats the user's code to detect hidden state
+is_replica = False  #: True wherever the user's code is repeated to detect hidden state
 
 
 class Error(Exception):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import filecmp
 import glob
+import itertools
 import os
 import re
 import shutil
@@ -26,7 +27,7 @@ from skewbench.launch import launch
 from skewbench.paths import IN_CLONE, ROOT
 from skewbench.pytorch import assignments
 from skewbench.report import evaluations
-from skewbench.results import results_file, user_code
+from skewbench.results import outdated_tasks, results_file, user_code
 from skewbench.results.outcome import Outcome
 from skewbench.results.stored import StoredRun
 from skewbench.sweep import case_state, current_task, driver, grid, runner, sweep_cases
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
     from skewbench.pytorch.tasks.torch_task import TorchTask
 
 _DEFAULT_OUT = "results/runs/skewbench.train"
-_CALLS = ".calls"  # a subfolder of `out`, with a link to each result and the progress of each unfinished call
+_CHANGED_CHECKPOINT = re.compile(r"(.+ changed since) .+\.checkpoint was written; pass if_changed=")
 _MPI_BOX_RULE = "-" * 74  # Open MPI frames its own messages with it
 _MESSAGE_PREFIXES = ("train: ", "skewbench: ")  # of the errors and warnings in a run's log
 _PANDAS_VERSION = tuple(int(part) for part in pandas.__version__.split(".")[:2])
@@ -56,14 +57,16 @@ def train(
     """Trains one case or a grid under MPI, in new processes of this interpreter. The caller's model is not changed.
 
     Every call trains. After an interruption, the same call keeps the cases that had finished, and resumes the next one
-    from its checkpoint. Functions are sent with cloudpickle, and the ranks import your modules from their files.
+    from its checkpoint. If your code, the data or the program has changed since, the option `if_changed` decides. By
+    default that is an error with `out`; without `out`, the checkpoint moves to older-N and the case starts over.
+    Functions are sent with cloudpickle, and the ranks import your modules from their files.
 
     Args:
         task: a function task(data) that returns a TorchTask, a TorchTask, or "FILE.py[:key=value,...]".
             None trains the built-in model that the option `model` names.
         cases: dicts of options that belong together, such as an algorithm and its topology. Each overrides `options`.
         out: a folder, or NAME.h5 for a single case; by default results/runs/skewbench.train. An earlier result of the
-            same name first moves to the subfolder older-N. The column `file` names a hard link in the subfolder .calls,
+            same name first moves to the subfolder older-N. The column `file` names a hard link, .calls/ID/NAME.h5,
             which no later call moves or replaces.
         callback: receives each evaluation as it happens, as a dict with the columns of read(). An exception in it
             ends the run, and is passed on.
@@ -106,7 +109,16 @@ def train(
                 )
                 outcome = call.finished_earlier(request)
                 if outcome is None:
-                    outcome = _train_case(request, folder, monitor, progress)
+                    try:
+                        outcome = _train_case(request, folder, monitor, progress)
+                    except Error as error:
+                        changed = _CHANGED_CHECKPOINT.match(str(error))
+                        if not changed or out is not None or request.options.get("if-changed"):
+                            raise
+                        older = _archive_unfinished(_result_file(folder, request))
+                        warnings.warn(f"{changed[1]} the checkpoint, which moves to {older}", stacklevel=2)
+                        monitor.start_over()
+                        outcome = _train_case(request, folder, monitor, progress)
                     call.keep(outcome)
                 elif progress:
                     print("it has finished before the interruption", flush=True)
@@ -125,6 +137,21 @@ def _result_file(folder: Path, request: Request) -> Path:
     return folder / f"{case_state.Folder(folder).find(request)}.h5"
 
 
+def _archive_unfinished(file: Path) -> Path:
+    """Moves the checkpoints and rows of a stopped run to the first older-N without its name, which it returns."""
+    pattern = f"{glob.escape(file.stem)}.*"
+    folders = (file.parent / f"older-{number}" for number in itertools.count(1))
+    older = next(folder for folder in folders if not any(folder.glob(pattern)))
+    try:
+        older.mkdir(exist_ok=True)
+        for path in list(file.parent.glob(pattern)):
+            if path != file:
+                path.rename(older / path.name)
+    except OSError as error:
+        raise Error(f"the outdated checkpoint cannot move to {older}: {error.strerror}") from None
+    return older
+
+
 class _Stopped(Error):
     """A signal has ended a run, which has left a checkpoint."""
 
@@ -135,7 +162,7 @@ class _UnfinishedCall:
     def __init__(self, folder: Path, requests: list[Request], scratch: Path) -> None:
         self._folder = folder
         call = grid.shorten(repr([(request.name, request.options) for request in requests]), scratch)
-        self._links = folder.absolute() / _CALLS
+        self._links = folder.absolute() / outdated_tasks.CALLS
         self._list = self._links / f"{zlib.crc32(call.encode(errors='replace')):08x}.unfinished"
 
     def __enter__(self) -> _UnfinishedCall:
@@ -151,8 +178,11 @@ class _UnfinishedCall:
         if not self._list.exists():
             return None
         outcome = sweep_cases.find_case(self._folder, request)
-        for link in (self._links / name for name in self._list.read_text().split()):
-            if outcome.complete and link.exists() and filecmp.cmp(link, outcome.required_run.path):
+        if not outcome.complete:
+            return None
+        for name in self._list.read_text().split():
+            link = self._links / name / outcome.required_run.path.name
+            if link.exists() and filecmp.cmp(link, outcome.required_run.path):
                 outcome.required_run.path = link
                 return None if current_task.checked(request, outcome).outdated else outcome
         return None
@@ -160,17 +190,17 @@ class _UnfinishedCall:
     def keep(self, outcome: Outcome) -> None:
         """Lists a new result, and gives it a path that no later call uses."""
         run = outcome.required_run
-        link = self._links / f"{uuid.uuid4().hex[:12]}.h5"
+        link = self._links / uuid.uuid4().hex[:12] / run.path.name  # `init=file:` puts the name into the case string
         try:
-            self._links.mkdir(exist_ok=True)
+            link.parent.mkdir(parents=True)
             try:
                 os.link(run.path, link)
             except OSError:  # FAT and many network drives have no links
                 shutil.copy2(run.path, link)
             with open(self._list, "a") as names:
-                print(link.name, file=names)
+                print(link.parent.name, file=names)
         except OSError as error:
-            link.unlink(missing_ok=True)
+            shutil.rmtree(link.parent, ignore_errors=True)
             raise Error(f"{run.path} is complete, but {self._links} cannot be written: {error.strerror}") from None
         run.path = link
 
@@ -214,6 +244,12 @@ class _Monitor:
         self._lines: list[str] = []
         self._output: list[str] = []  # the lines that are neither errors, warnings nor the launcher's
 
+    def start_over(self) -> None:
+        """Forgets the messages of an attempt that the driver has rejected."""
+        self.log_file.unlink()
+        self._log_offset = 0
+        self._lines, self._output = [], []
+
     def poll(self) -> None:
         """Handles the new lines of the log."""
         if not self.log_file.exists():
@@ -252,7 +288,8 @@ class _Monitor:
             sys.stderr.write(output)  # it may hold a traceback
             cause = driver.first_cause(self._lines).removeprefix("train: ")
             distinct = dict.fromkeys(filter(None, [cause, *messages]))
-            raise Error("; ".join(distinct) or f"{outcome.state.lower()}: {outcome.reason.partition('; log: ')[0]}")
+            message = re.sub(r"--if-changed (\w+)", r'if_changed="\1"', "; ".join(distinct))
+            raise Error(message or f"{outcome.state.lower()}: {outcome.reason.partition('; log: ')[0]}")
         sys.stderr.writelines(re.findall(r"^NOTE: .*\n", driver.unwrapped(output), re.MULTILINE))
         for message in messages:
             warnings.warn(message, stacklevel=4)

@@ -33,6 +33,8 @@ class Run:
     buffer: RecordBuffer = field(default_factory=RecordBuffer)
     step: int = 0
     lr: float = 0.0
+    is_last_step: bool = False
+    can_yield: bool = False  # the algorithm has returned a generator
 
 
 @dataclass
@@ -107,6 +109,11 @@ class Worker:
     def step(self) -> int:
         """The number of steps before this one."""
         return self._run.step
+
+    @property
+    def is_last_step(self) -> bool:
+        """Whether --epochs ends with this step. An algorithm with rounds should then end its round."""
+        return self._run.is_last_step
 
     @property
     def lr(self) -> float:
@@ -266,7 +273,7 @@ class Worker:
     def _start_record(self) -> StepRecord:
         store = self._run.buffer.store
         state = {name: store(tensor) for name, tensor in self._state.items()}
-        return StepRecord(self.id, self.samples, self.step, self.lr, store(self._vector), state)
+        return StepRecord(self.id, self.samples, self.step, self.lr, self.is_last_step, store(self._vector), state)
 
 
 class ReplayWorker(Worker):

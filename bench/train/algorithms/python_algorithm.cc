@@ -125,14 +125,16 @@ class PythonAlgorithm : public Algorithm {
   }
 
   void step() override {
-    Yield yield = advance(fmt::format("step {} {}", ctx_.step(), ctx_.lr()));
+    Yield yield = advance(fmt::format("step {} {} {:d}", ctx_.step(), ctx_.lr(), ctx_.is_last_step()));
+    was_step_silent_ = yield.kind == Yield::end_of_step;
     while (yield.kind != Yield::end_of_step)
       yield = advance(yield.kind == Yield::to_neighbours ? send(yield.bytes) : average(yield));
     work_.end_step();
   }
 
   std::string closing_warning() override {
-    std::vector<std::string> warnings = {unused_optimizer_warning(), unchanged_state_warning(), traffic_warning_};
+    std::vector<std::string> warnings = {open_round_warning(), unused_optimizer_warning(), unchanged_state_warning(),
+                                         traffic_warning_};
     std::erase(warnings, "");
     return fmt::format("{}", fmt::join(warnings, "; "));
   }
@@ -140,6 +142,21 @@ class PythonAlgorithm : public Algorithm {
   PythonProcess* python() override { return &python_; }
 
  private:
+  /// Collective. An algorithm that is not a generator has no rounds. Worker 0's rank reports it.
+  std::string open_round_warning() {
+    if (!was_step_silent_ || ctx_.workers() == 1) return "";
+    bool is_generator = false;
+    on_all_ranks([&] {
+      if (ctx_.exchange().placement().hosts(0)) call("is_generator") >> is_generator;
+    });
+    if (!is_generator) return "";
+    return fmt::format(
+        "the algorithm yielded nothing in its last step, so the workers' own models may score worse "
+        "than their average; {}",
+        ctx_.is_last_step() ? "also end a round if w.is_last_step"
+                            : "--stop-at came before w.is_last_step, so let --eval-every end a round");
+  }
+
   /// Collective. `m = w.state("m"); m = 0.9 * m + g` would otherwise pass as an algorithm with momentum.
   /// Worker 0's rank reports it.
   std::string unchanged_state_warning() {
@@ -310,6 +327,7 @@ class PythonAlgorithm : public Algorithm {
   int channel_ = -1;    // opened at first use, since a large complete graph supports only all-reduce
   std::map<int64_t, all_reduce::AllReduce<T>> all_reduces_;  // by length
   std::string traffic_warning_;
+  bool was_step_silent_ = false;  // the latest step of this process had no yield
   std::map<std::tuple<int64_t, low_precision::NumberType, int64_t>, all_reduce::EncodedAllReduce<T>>
       encoded_all_reduces_;
   PythonProcess python_;

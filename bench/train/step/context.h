@@ -127,6 +127,7 @@ class Context {
   }
 
   int64_t step() const { return step_; }
+  bool is_last_step() const { return is_last_step_; }  ///< of those that --epochs gives
   /// Returns whether this step must end a round that is not complete, because the run ends.
   bool ends_last_round() const { return is_last_step_ && hyper_.averages_last_round; }
   /// For rounds of `every` steps: returns the steps of the current one up to this step, or 0 if this step ends it.

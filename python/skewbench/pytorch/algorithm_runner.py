@@ -28,7 +28,7 @@ from skewbench.pytorch.step_record import StepRecord, Stored
 from skewbench.worker import MEAN_CODECS, Mean, ReplayWorker, Run, Worker, describe_value
 
 END_OF_STEP, TO_NEIGHBOURS, MEAN = range(3)  # a mean adds the index of its codec
-REPLICAS = 4  # that share the steps; --replica-check sample has one
+REPLICAS = {"sample": 1, "auto": 4, "all": 10}  # that share the steps, by --replica-check
 MAX_DEFERRED_STEPS = 61  # a prime, unlike the usual periods of algorithms
 MAX_DEFERRED_BYTES = 32 << 20
 EARLY_STEPS = 64  # after a start or restart
@@ -176,9 +176,9 @@ class AlgorithmRunner:
         values = tensor_at(logged, max(1, len(self._run.logs)), "float64")
         self._workers[int(number)] = Worker(self._run, int(number), int(samples), x, values)
 
-    def step(self, step: str, lr: str) -> list[int]:
+    def step(self, step: str, lr: str, is_last: str = "0") -> list[int]:
         """Starts a step. Returns the kind, bytes and checksum of what each worker yields."""
-        self._run.step, self._run.lr = int(step), float(lr)
+        self._run.step, self._run.lr, self._run.is_last_step = int(step), float(lr), is_last == "1"
         self._round = 0
         if self._check:
             self._check.begin_step(list(self._workers.values()))
@@ -222,6 +222,10 @@ class AlgorithmRunner:
         """Returns the names of a worker's states that still have their constant initial value."""
         return [", ".join(f"w.state({name!r})" for name in self._workers[int(number)]._unchanged)]
 
+    def is_generator(self) -> list[int]:
+        """Returns 1 if the algorithm can yield, and otherwise 0."""
+        return [int(self._run.can_yield)]
+
     def serialise(self, number: str) -> list[int]:
         """Prepares a worker's state for write(), and returns its length in words."""
         file = io.BytesIO()
@@ -246,6 +250,7 @@ class AlgorithmRunner:
     def repeat(self, record: StepRecord, tensors: dict[str, tuple[int, int, int]]) -> list[int]:
         """Runs a recorded step in the replica, and returns its checksums. `tensors` is Run.tensors."""
         self._run.step, self._run.lr, self._run.tensors = record.step, record.lr, tensors
+        self._run.is_last_step = record.is_last_step
         checksums: list[int] = []
         worker = ReplayWorker(self._run, record, checksums)
         generator = _as_generator(self._function, worker)
@@ -331,6 +336,7 @@ def _as_generator(function: Callable, worker: Worker) -> Step:
     worker._begin_step()
     result = function(worker)
     if inspect.isgenerator(result):
+        worker._run.can_yield = True
         result = yield from result
     if result is not None:
         raise Error(f"algorithm() returns {describe_value(result)}, which would be ignored; assign the model to w.x")

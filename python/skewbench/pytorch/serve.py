@@ -277,7 +277,7 @@ class AlgorithmServer:
     """Loads the algorithm, and leaves all further requests to an AlgorithmRunner."""
 
     def __init__(self, rank: Connection, file: str, arguments: str, replica_check: str) -> None:
-        self._is_sampling = replica_check == "sample"
+        self._replica_check = replica_check
         self._rank = rank
         self._file = file
         self._arguments = parse_arguments(arguments)
@@ -306,8 +306,8 @@ class AlgorithmServer:
 
         argument, result = (tensor_at(address, int(parameters), f"float{bits}") for address in (argument, result))
         self._run = Run(self._rank, int(seed), int(workers), int(size), argument, result)
-        replicas = [Replica(self) for _ in range(1 if self._is_sampling else REPLICAS)]
-        self._check = ReplicaCheck(self._run, replicas, self._is_sampling)
+        replicas = [Replica(self) for _ in range(REPLICAS[self._replica_check])]
+        self._check = ReplicaCheck(self._run, replicas, is_sampling=self._replica_check == "sample")
         replica_error = None
         try:
             for replica in replicas:  # first, as the user's file may truncate its logs

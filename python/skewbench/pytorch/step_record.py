@@ -39,6 +39,7 @@ class StepRecord:
     samples: int
     step: int
     lr: float
+    is_last_step: bool
     vector: Stored  # the parameters and the statistics
     state: dict[str, Stored]
     inboxes: list[tuple[tuple[int, ...], object]] = field(default_factory=list)  # senders and messages of each round

@@ -14,6 +14,8 @@ from skewbench import user_sources
 from skewbench.results import user_code
 from skewbench.results.results_file import Run
 
+CALLS = ".calls"  # skewbench.train links each result as CALLS/ID/NAME.h5 in the result's folder
+
 
 def edits(run: Run) -> list[str]:
     """Returns [TASK] if the run's task had other samples or another model when it was last built, or else []."""
@@ -33,4 +35,7 @@ def record(run: Run, is_outdated: bool) -> None:
 
 def _mark(run: Run) -> Path:
     version = json.dumps([user_code.task_key(run.config), sorted(user_code.task_checksums(run))])
-    return run.path.parent / "outdated-tasks" / f"{zlib.crc32(version.encode()):08x}"
+    folder = run.path.parent
+    if folder.parent.name == CALLS:
+        folder = folder.parent.parent
+    return folder / "outdated-tasks" / f"{zlib.crc32(version.encode()):08x}"

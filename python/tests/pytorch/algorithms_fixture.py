@@ -44,6 +44,12 @@ def fedavg(w):
         w.x = yield w.mean(w.x)
 
 
+def fedavg_to_the_end(w):
+    w.x = w.local_step()
+    if w.step % 3 == 2 or w.is_last_step:
+        w.x = yield w.mean(w.x)
+
+
 def bf16_all_reduce(w):
     w.x = w.local_step((yield w.mean(w.gradient(), codec="bf16")))
 

@@ -5,6 +5,7 @@ import gzip
 import linecache
 import re
 import sys
+import types
 import zlib
 from pathlib import Path
 
@@ -100,6 +101,21 @@ class Warnings(RunTest):
         self.assertAlmostEqual(run.rows["train_loss"][-1], np.log(4), places=5)  # the model stays at zero
         self.assertIn("never changed w.state('momentum')", run.environment["warning"])
 
+    def test_a_last_step_without_a_yield_is_named(self):
+        options = {**QUADRATICS, "epochs": "4steps", "lr": "0.01", "topology": "complete", "trajectory": ""}
+        for rule, is_named in (("fedavg", True), ("fedavg_to_the_end", False)):
+            out = self.folder / f"{rule}.h5"
+            self.run_train({**options, "algorithm": f"{FILE}:rule={rule}"}, 2, out)
+            self.assertEqual("w.is_last_step" in results_file.read_run(out).environment.get("warning", ""), is_named)
+            are_equal = [bool((models == models[0]).all()) for models in contents(out)[0]["trajectory"]]
+            self.assertEqual(are_equal, [True, False, False, True, not is_named])
+
+    def test_an_algorithm_that_cannot_yield_has_no_round_to_end(self):
+        file, out = self.folder / "alone.py", self.folder / "alone.h5"
+        file.write_text("def algorithm(w): w.x = w.local_step()")
+        self.run_train({**QUADRATICS, "epochs": "2steps", "algorithm": str(file)}, 1, out)
+        self.assertNotIn("warning", results_file.read_run(out).environment)
+
 
 class Errors(TrainTest):
     def errors_on_two_ranks(self, rule, **more):
@@ -174,7 +190,9 @@ def take_steps(source, steps=1, workers=1, check_all=True):
     """Runs the source's algorithm(w) in this process and a replica. The workers have no neighbours."""
     server = SourceServer(source, workers)
     with contextlib.ExitStack() as stack:
-        replicas = [replica.Replica(server) for _ in range(algorithm_runner.REPLICAS if check_all else 1)]
+        replicas = [
+            replica.Replica(server) for _ in range(algorithm_runner.REPLICAS["auto" if check_all else "sample"])
+        ]
         for process in replicas:
             stack.callback(process.close)
             process.call("build")
@@ -323,6 +341,26 @@ def test_checking_all_finds_state_that_matters_in_one_step(installed, line):
 def test_state_that_matters_rarely_is_an_error(workers, line):
     with pytest.raises(Error, match=MISMATCH):
         take_steps(f"e = {{}}\ndef algorithm(w):\n {line}", 300, workers)
+
+
+@pytest.mark.parametrize("mode, most_missed", [("auto", 0.3), ("all", 1 / 8)])
+def test_a_value_that_only_the_next_step_reads_is_rarely_missed(monkeypatch, mode, most_missed):
+    """The worst case: a model so large that no step waits. A replica that repeats both steps has the value too."""
+    monkeypatch.setattr(algorithm_runner, "MAX_DEFERRED_BYTES", 0)
+    repeated_by = []
+
+    class Counting:
+        def call_each(self, method, calls):
+            repeated_by.extend([self] * len(calls))
+            return [record.checksums for record, _ in calls]
+
+    run = types.SimpleNamespace(buffer=types.SimpleNamespace(used=0), tensors={})
+    check = algorithm_runner.ReplicaCheck(run, [Counting() for _ in range(algorithm_runner.REPLICAS[mode])], False)
+    for step in range(2000):
+        run.records = {0: types.SimpleNamespace(id=0, step=step, checksums=[])}
+        check.end_step(has_communicated=True)
+    assert len(repeated_by) == 2000
+    assert np.mean([a is b for a, b in zip(repeated_by, repeated_by[1:])]) < most_missed
 
 
 @pytest.mark.parametrize("dtype", [torch.float32, torch.float64, torch.uint8])

@@ -14,6 +14,7 @@ from torch import nn
 from torch.nn import functional as F
 from torch.nn.utils import prune
 
+import skewbench
 from skewbench import Error
 from tests.pytorch.task_fixture import TEXTS, VECTORS, Module, Samples, TaskTest, Worker, X, Y
 
@@ -239,6 +240,17 @@ class SharingTest(TaskTest):
         with self.assertRaisesRegex(Error, "outside state_dict"):
             for _ in range(32):
                 worker.gradient()
+
+    def test_a_guarded_side_effect_happens_once_per_batch(self):
+        for check in ("auto", "all", "sample"):
+            guards = []
+            worker = Worker(after(lambda m, x, seen=guards: seen.append(skewbench.is_replica)), check=check)
+            guards.clear()
+            for _ in range(40):
+                worker.gradient()
+            worker.runner.check()
+            self.assertEqual(guards.count(False), 40, check)
+            self.assertIn(True, guards)
 
     def test_the_default_finds_state_that_matters_in_rare_batches(self):
         def counter(m, x):

@@ -227,6 +227,7 @@ def test_training_from_a_thread_in_another_folder(folder, monkeypatch):
     with ThreadPoolExecutor() as pool:
         rows = pool.submit(skewbench.train, epochs=2, out="a.h5", trace="a.json", **QUADRATICS).result()
     assert sorted(os.listdir()) == [".calls", "a.h5", "a.json"]
+    assert os.path.basename(rows.file[0]) == "a.h5"  # which init="file:..." puts into a case string
     assert skewbench.train(case=rows.case[0], ranks=1, progress=False).loss.equals(rows.loss)
 
 

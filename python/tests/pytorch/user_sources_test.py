@@ -14,7 +14,7 @@ from skewbench import paths, user_sources
 from skewbench.launch import launch
 from skewbench.pytorch import serve
 from skewbench.report.result_table import Grid
-from skewbench.results import results_file
+from skewbench.results import outdated_tasks, results_file
 from skewbench.sweep import sweep_cases, sweep_file
 from skewbench.sweep.expansion import expand
 from skewbench.sweep.job_files import JobFiles
@@ -219,10 +219,30 @@ def test_a_checkpoint_knows_a_module_that_is_imported_later(project, monkeypatch
         patch.setenv("SKEWBENCH_STOP", "yes")
         skewbench.train("mine.py", **options)
     write_file(project / "late.py", "# edited")
-    with pytest.raises(skewbench.Error, match="late.py has changed since.*checkpoint"):
+    with pytest.raises(skewbench.Error, match='late.py has changed since.*checkpoint.* if_changed="resume"'):
         skewbench.train("mine.py", **options)
     write_file(project / "late.py", "")
     assert "continued" in results_file.read_run(skewbench.train("mine.py", **options).file[0]).environment
+
+
+def test_a_call_without_out_keeps_a_checkpoint_of_other_sources_and_starts_over(project, monkeypatch):
+    options = OPTIONS | dict(epochs=20, eval_every=20)
+    with monkeypatch.context() as patch, pytest.raises(skewbench.Error, match="asked to stop"):
+        patch.setenv("SKEWBENCH_STOP", "yes")
+        skewbench.train("mine.py", **options)
+    saved = {file.name: file.read_bytes() for file in project.glob("default/*.checkpoint")}
+    write_file(project / "late.py", "# edited")
+    with pytest.raises(skewbench.Error, match="late.py has changed since"):
+        skewbench.train("mine.py", if_changed="error", **options)
+    with pytest.warns(UserWarning, match="late.py has changed since the checkpoint, which moves to .*/older-1"):
+        rows = skewbench.train("mine.py", **options)
+    run = results_file.read_run(rows.file[0])
+    assert set(rows.state) == {"PASSED"} and "continued" not in run.environment
+    assert saved and saved == {file.name: file.read_bytes() for file in project.glob("default/older-1/*.checkpoint")}
+    assert list(project.glob("default/older-1/*.running.txt"))
+
+    outdated_tasks.record(results_file.read_run(project / "default" / run.path.name), is_outdated=True)
+    assert skewbench.read(rows.file[0]).state[0] == "OUTDATED"
 
 
 def test_an_algorithm_of_the_interpreter_is_named_and_knows_its_imports(project, monkeypatch):

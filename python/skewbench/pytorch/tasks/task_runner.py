@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
 import hashlib
@@ -10,13 +11,14 @@ import random
 import sys
 import warnings
 import zlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 import torch
 from torch import Tensor, nn
 from torch.overrides import TorchFunctionMode
 
+import skewbench
 from skewbench import Error
 from skewbench.pytorch.tasks import batches, cross_entropy, model_outputs
 from skewbench.pytorch.tasks.flat_module import STATISTIC_MOMENTUM, FlatModule, Probe, Reference, compute_reference
@@ -374,7 +376,8 @@ class TaskRunner(ModelRunner):
         loss = self._train(x, samples, out)
         restore_generators()
         self._flat.bind(x, copy=False)
-        same_loss = self._forward(same_samples, is_training=True).loss.item()
+        with _as_replica():
+            same_loss = self._forward(same_samples, is_training=True).loss.item()
         self._flat.release()
         try:
             self._flat.require_same_results([loss], [same_loss])
@@ -393,15 +396,17 @@ class TaskRunner(ModelRunner):
         loss = self._train(x, samples, out)
         results = [loss, out.norm().item()]
         self.check()
-        samples, _ = self._load(same_batch, key)
-        if self.samples_repeat and batches.have_equal_values(samples, original_samples):
-            self._flat.require_same_results(results, [self._train(x, samples, out), out.norm().item()])
+        with _as_replica():
+            samples, _ = self._load(same_batch, key)
+            if self.samples_repeat and batches.have_equal_values(samples, original_samples):
+                self._flat.require_same_results(results, [self._train(x, samples, out), out.norm().item()])
         return loss
 
     def check(self) -> None:
         """Raises Error if the batches so far have left hidden state that affects results."""
         if self._has_unchecked_batches:
-            self._flat.check()
+            with _as_replica():
+                self._flat.check()
             self._has_unchecked_batches = False
 
     def decay_of_statistics(self, size: int) -> float:
@@ -432,7 +437,8 @@ class TaskRunner(ModelRunner):
         """
         recorder = cross_entropy.LossRecorder()
         self._flat.bind(x)
-        self._forward(self._load(batch, key)[0], True, recorder)
+        with _as_replica():
+            self._forward(self._load(batch, key)[0], True, recorder)
         self._flat.release()
         return recorder.saw_empty_mean and bool(out[self._parameter_range].isfinite().all())
 
@@ -491,3 +497,13 @@ class TaskRunner(ModelRunner):
     def class_counts(self) -> list[tuple[int, int, int]]:
         """(class, targets, top-1 hits) for each class in the last evaluation. Empty if they are unknown."""
         return self._scorer.class_counts
+
+
+@contextlib.contextmanager
+def _as_replica() -> Iterator[None]:
+    """Lets the user's code skip its side effects in a pass that only repeats another."""
+    was_replica, skewbench.is_replica = skewbench.is_replica, True
+    try:
+        yield
+    finally:
+        skewbench.is_replica = was_replica
