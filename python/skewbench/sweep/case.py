@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import file_names, paths, user_sources
+from skewbench.results.outcome import CHOSEN_BY_CASE
 from skewbench.sweep import driver, inputs
 
 
@@ -36,6 +37,16 @@ class Case:
     @property
     def name(self) -> str:
         return file_names.full_name(self.text, self.config)
+
+    @property
+    def chosen_options(self) -> list[str]:
+        """The options that the sweep leaves to the driver, and for which it chooses another value than its table's."""
+        return [name for name in CHOSEN_BY_CASE if name not in self.options and f"/{name}=" in self.text]
+
+    @property
+    def name_with_table_values(self) -> str:
+        """The name that the case has if the driver chooses none of these values."""
+        return re.sub(rf"/({'|'.join(self.chosen_options)})=\w+", "", self.name)
 
     @property
     def id(self) -> str:

@@ -14,7 +14,7 @@ from skewbench import Error, paths, user_sources
 from skewbench.report.findings import Claim, Finding
 from skewbench.report.sweep_results import SweepResults, Tuning
 from skewbench.results import outdated_tasks, stored, user_code
-from skewbench.results.outcome import UNSTATED, Outcome
+from skewbench.results.outcome import CHOSEN_BY_CASE, UNSTATED, Outcome
 from skewbench.results.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
 from skewbench.sweep import case_state, driver, sweep_file
 from skewbench.sweep.case import Case
@@ -166,7 +166,7 @@ def collect(
         found.pop(run.name, None)
     superseded = {name: found.pop(name) for name in _superseded(list(found.values()), expected)}
     if superseded:
-        outcomes = _with_superseded(outcomes, superseded, now, notes)
+        outcomes = _with_superseded(expected, outcomes, superseded, now, notes)
     checked = stored.checked_outcomes(stored_runs, {case.name: case.build_hash for case in expected if case.text})
     for index, (case, match) in enumerate(zip(expected, match_runs(expected, stored_runs))):
         if match and not outcomes[index].has_ended:
@@ -211,24 +211,26 @@ def _differing_files(name: str, other_name: str) -> list[str]:
 
 
 def _superseded(runs: list[Run], cases: list[Case]) -> list[str]:
-    """Returns the names of the runs that differ from one of `cases` only in the hashes of Python files."""
+    """Returns the names of the runs that differ from one of `cases` only in Python files or in chosen defaults."""
     names = {case.name for case in cases}
-    unversioned = set(map(user_code.without_versions, names))
+    unversioned = set(map(user_code.without_versions, names | {case.name_with_table_values for case in cases}))
     return [run.name for run in runs if run.name not in names and user_code.without_versions(run.name) in unversioned]
 
 
 def _with_superseded(
-    outcomes: list[Outcome], runs: dict[str, Run], now: case_state.Folder, notes: list[str]
+    cases: list[Case], outcomes: list[Outcome], runs: dict[str, Run], now: case_state.Folder, notes: list[str]
 ) -> list[Outcome]:
     """Shows one version of each edited file: the previous one until a case of the current one has started.
 
-    Runs of different versions thus never share a table.
+    The defaults that the driver chooses count as one more file. Runs of different versions thus never share a table.
     """
+    started = [outcome.name for outcome in outcomes if outcome.state not in ("MISSING", "QUEUED")]
+    have_run = set(map(user_code.without_versions, [*started, *runs]))
+    with_choice = [case for case in cases if case.chosen_options]
+    earlier = [case for case in with_choice if user_code.without_versions(case.name_with_table_values) in have_run]
+    shows_earlier = earlier and not any(user_code.without_versions(case.name) in have_run for case in with_choice)
     current = {version for outcome in outcomes for version in user_code.file_versions(outcome.name)}
-    pending = set(current)
-    for outcome in outcomes:
-        if outcome.state not in ("MISSING", "QUEUED"):
-            pending.difference_update(user_code.file_versions(outcome.name))
+    pending = current.difference(*map(user_code.file_versions, started))
     previous = {}  # by file name
     for run in sorted(runs.values(), key=lambda run: (run.state == "complete", run.started)):
         for version in set(user_code.file_versions(run.name)) - current:
@@ -241,20 +243,27 @@ def _with_superseded(
 
     hidden = dict(runs)
     shown = []
-    for outcome in outcomes:
-        name = before_edit(outcome.name)
+    for case, outcome in zip(cases, outcomes):
+        table_values = {option: CHOSEN_BY_CASE[option] for option in case.chosen_options if shows_earlier}
+        name = before_edit(case.name_with_table_values if table_values else outcome.name)
         if name in hidden:
-            shown.append(_run_outcome(hidden.pop(name), None, now, edited=_differing_files(outcome.name, name)))
+            edited = _differing_files(outcome.name, name) + _defaults_text(table_values)
+            shown.append(_run_outcome(hidden.pop(name), None, now, edited))
         else:
-            outcome.options = {option: before_edit(value) for option, value in outcome.options.items()}
+            outcome.options = {option: before_edit(value) for option, value in outcome.options.items()} | table_values
             shown.append(outcome)
     if hidden:
-        notes.append(f"{', '.join(sorted(previous))} changed; results of other versions, not shown: {len(hidden)}")
+        changed = sorted(previous) + _defaults_text({option for case in earlier for option in case.chosen_options})
+        notes.append(f"{', '.join(changed)} changed; results of other versions, not shown: {len(hidden)}")
     return shown
 
 
+def _defaults_text(options: Iterable[str]) -> list[str]:
+    return [f"the default of {option}" for option in sorted(options)]
+
+
 def _without_untuned_runs(runs: dict[str, Run], tuned: list[Case], notes: list[str]) -> dict[str, Run]:
-    names = {LEARNING_RATE.sub("", case.name) for case in tuned}
+    names = {LEARNING_RATE.sub("", name) for case in tuned for name in (case.name, case.name_with_table_values)}
     kept = {name: run for name, run in runs.items() if LEARNING_RATE.sub("", name) not in names}
     if len(kept) < len(runs):
         notes.append(f"results in this folder at other learning rates, and not shown: {len(runs) - len(kept)}")

@@ -70,11 +70,9 @@ def _explain_chosen_values(sweep: Sweep) -> None:
     others = ids - {case.id for case in sweep.cases}
     count, options = 0, set()
     for case in sweep.cases:
-        chosen = [name for name in CHOSEN_BY_CASE if name not in case.options and f"/{name}=" in case.text]
-        with_table_values = re.sub(rf"/({'|'.join(chosen)})=\w+", "", case.name)
-        if case.id not in ids and file_names.run_id(with_table_values) in others:
+        if case.id not in ids and file_names.run_id(case.name_with_table_values) in others:
             count += 1
-            options.update(chosen)
+            options.update(case.chosen_options)
     if count:
         lines = " and ".join(f'{name} = "{CHOSEN_BY_CASE[name]}"' for name in sorted(options))
         say(

@@ -10,7 +10,7 @@ from skewbench.sweep import sweep_cases, sweeps
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import Sweep
 from tests.report.example_sweep import ExampleSweep
-from tests.results.example_results import BUILD
+from tests.results.example_results import BUILD, DEFAULTS, case_string
 
 
 def options(version, seed):
@@ -42,6 +42,33 @@ def test_an_edited_file_is_named_and_its_versions_never_share_a_table(runs, monk
     sweeps.status(Sweep(runs.folder.name, cases=cases))
     output = capsys.readouterr().out.lower()
     assert "mine.py changed after 2" in output and "1 missing, 2 outdated" in output
+
+
+def test_a_case_with_chosen_defaults_supersedes_the_one_without(runs):
+    chosen = {"last-round": "average", "shard-order": "random"}
+
+    def load(version):
+        configs = [DEFAULTS | {"workers": "2"} | options(version, seed) | chosen for seed in (1, 2, 3)]
+        cases = [Case(case_string(config), {}, config, BUILD) for config in configs]
+        results = sweep_cases.collect("s", runs.folder, cases)
+        assert len(Grid(results.cases).rows) == 1
+        return [outcome.state for outcome in results.cases], results
+
+    for seed in (1, 2):
+        runs.write(options=options(1, seed))
+    defaults = ["the default of last-round", "the default of shard-order"]
+    for version, files in ((1, []), (2, ["mine.py"])):
+        states, results = load(version)
+        assert states == ["OUTDATED", "OUTDATED", "MISSING"]
+        assert results.cases[0].edited == files + defaults
+
+    runs.write(options=options(1, 1) | chosen)
+    states, results = load(1)
+    assert states == ["PASSED", "MISSING", "MISSING"]
+    assert results.notes == [f"{', '.join(defaults)} changed; results of other versions, not shown: 2"]
+    states, results = load(2)
+    assert states == ["OUTDATED", "MISSING", "MISSING"] and results.cases[0].edited == ["mine.py"]
+    assert len(runs.load(options(1, 1) | chosen).cases) == 3  # a stated value supersedes nothing
 
 
 def test_the_report_of_a_folder_names_an_edited_file(runs):
