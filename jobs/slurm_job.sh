@@ -12,7 +12,7 @@ failed=${cases%/*}/$job.failed  # line numbers of this job's failed cases; pytho
 here="$HOSTNAME in $(cat /proc/sys/kernel/random/boot_id)-$(stat -Lc %i /proc/self/ns/pid)"  # as pid_space() of python/skewbench/results/liveness.py
 count=$(wc -l <"$cases") status=0 warned='' terminated='' launcher='' confine=''
 stopped=42  # exit code of a driver that has written a checkpoint on request
-unset SLURM_STEP_{ID,NUM_TASKS} PMI_{FD,RANK,SIZE} PMIX_{ID,NAMESPACE,RANK} ${!PMIX_SERVER_*}  # as _OUTER_RANK of python/skewbench/launch/launch.py
+unset SLURM_{STEP_ID,STEP_NUM_TASKS,PROCID,LOCALID} PMI_{FD,PORT,ID,JOBID,RANK,SIZE} PMIX_{ID,NAMESPACE,RANK} ${!PMIX_SERVER_*}  # as _OUTER_RANK of python/skewbench/launch/launch.py
 
 mark() { echo "# $(date -u +%FT%TZ) $*" >>"$log"; }
 

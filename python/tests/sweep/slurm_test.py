@@ -69,6 +69,18 @@ def by_hand(work, *lines, **variables):
     return subprocess.run(command, env=work.environment | variables, timeout=TIMEOUT).returncode
 
 
+def test_a_case_inherits_no_rank_of_an_enclosing_step(work):
+    names = "SLURM_STEP_ID SLURM_STEP_NUM_TASKS SLURM_PROCID SLURM_LOCALID PMI_FD PMI_PORT PMI_ID PMI_JOBID PMI_RANK"
+    outer = dict.fromkeys(f"{names} PMI_SIZE PMIX_ID PMIX_NAMESPACE PMIX_RANK PMIX_SERVER_URI".split(), "3")
+    work.write('[[grid]]\nskew = "iid"\n')
+    submit(work, "")
+    (driver,) = work.results.glob("slurm/build-*/bin/train")
+    driver.unlink()
+    write_file(driver, '#!/bin/sh\nenv >"$0.seen"\n', executable=True)
+    by_hand(work, **outer)
+    assert not outer.keys() & set(re.findall(r"^\w+", driver.with_suffix(".seen").read_text(), re.MULTILINE))
+
+
 def test_a_script_works_by_hand_and_leaves_out_what_is_done(work):
     work.write('[[grid]]\nskew = ["iid", "fail", "label"]\n')
     cluster = 'partition = "cpu"\nranks-per-node = 32\nthreads-per-rank = 2\nat-once = 8\nsbatch = ["--exclusive"]\n'
