@@ -20,7 +20,7 @@ from skewbench.file_checksum import checksum
 TASK = "task()"  # the name of the source that stands for the samples and the model
 COMMON_SEED = 1  # a task may depend on the seed, so runs of different seeds compare their tasks under this one
 COMMON_TASK = f"task(seed{COMMON_SEED})"  # the name of that source; its path is TASK
-ANSWER_FILE = "SKEWBENCH_TASK_CHECKSUM_TO"  # with this variable, a run only writes the checksum of TASK there
+ANSWER_FILE = "SKEWBENCH_TASK_CHECKSUM_TO"  # with this variable, a run only writes TASK's checksum and size there
 UNKNOWN = "edited"  # replaces the checksum of a module that may have been edited since its import
 
 _MODULE_SUFFIXES = (".py", ".so")

@@ -118,7 +118,8 @@ class TaskServer:
         torch = configure_pytorch(int(threads), "cpu", precision)  # CUDA must not be initialised before a fork
         importlib.import_module("skewbench.pytorch.tasks.task_runner")  # once for all processes
         if user_sources.ANSWER_FILE in os.environ:
-            Path(os.environ[user_sources.ANSWER_FILE]).write_text(self._build(seed, *options))
+            checksum = self._build(seed, *options)
+            Path(os.environ[user_sources.ANSWER_FILE]).write_text(f"{checksum} {self._train_count}")
             os._exit(0)
         is_common = seed == user_sources.COMMON_SEED
         common, reference, replica_error = "", None, None

@@ -63,6 +63,11 @@ class Task:
         """Returns the path of one of the case's files."""
         return self.folder / f"{self.case.stem}.{suffix}"
 
+    @property
+    def log_file(self) -> Path:
+        """The file that gets the output of the run."""
+        return self.log or self.file("log")
+
     def core_seconds(self) -> float | None:
         """Returns the CPU time of all attempts that led to the result, or None if it is unknown."""
         try:
@@ -313,8 +318,7 @@ class Runner:
             if not self.settings.store:
                 task.file("cost").unlink(missing_ok=True)  # it would not count this attempt
             environment = launch.environment(task.case.on_device)
-            log = task.log or task.file("log")
-            attempt = Attempt(self._command(task, slot), log, environment, task.case.working_folder)
+            attempt = Attempt(self._command(task, slot), task.log_file, environment, task.case.working_folder)
         except OSError as error:
             self._report(task, _without_run(task, "FAILED", f"{error.filename}: {error.strerror}"), seconds=0)
             return
@@ -336,7 +340,7 @@ class Runner:
         else:
             reason = f"still running after {self._timeout(task):g} s, killed" if was_killed else attempt.failure()
             attempt.close_log(f"failed: {reason}")
-            outcome = _without_run(task, "FAILED", f"{reason}; log: {task.file('log')}")
+            outcome = _without_run(task, "FAILED", f"{reason}; log: {task.log_file}")
         self._report(task, outcome, attempt.seconds)
 
     def _report(self, task: Task, outcome: Outcome, seconds: float) -> None:
@@ -368,7 +372,7 @@ class Runner:
         for job in self._jobs.values():
             if job.attempt.seconds > LONG_CASE_SECONDS and not job.is_announced:
                 job.is_announced = True
-                say(f"running: {job.task.case.label}; log: {job.task.file('log')}")
+                say(f"running: {job.task.case.label}; log: {job.task.log_file}")
         now = time.monotonic()
         interval = max(LOG_INTERVAL_SECONDS, (now - self._began) / 10)  # a run of hours must not flood its log
         if now - self._last_line > interval:

@@ -21,7 +21,7 @@ from skewbench.launch.progress import say
 from skewbench.paths import WORK
 from skewbench.results import user_code
 from skewbench.results.outcome import Outcome
-from skewbench.sweep import sweep_file
+from skewbench.sweep import current_task, sweep_file
 from skewbench.sweep.expansion import ask_defaults, cases_of
 from skewbench.sweep.runner import Task
 from skewbench.sweep.sweep_file import SweepFile
@@ -31,8 +31,8 @@ MAX_MOVES = 30  # along the grid, before a search gives up
 TUNING_SEED = 100  # of a new [tune] table, unless the sweep reports that seed
 HOLDOUT_FRACTION = 0.1  # of the training set, unless [tune] states a holdout
 MAX_HOLDOUT = 10_000  # enough for a standard error of half a point
-# The options that decide the size of the training set, and whether one worker can take a step on it.
-DATA_OPTIONS = ("dataset", "data", "task", "model", "norm", "batch", "seed", "device")
+# The options that decide the size of the training set, and a model that fits it. Some norms need several samples.
+DATA_OPTIONS = ("dataset", "data", "task", "model", "seed", "device")
 
 
 class TrialScore(NamedTuple):
@@ -158,7 +158,7 @@ class Search:
     def next_tasks(self) -> list[Task]:
         """Climbs as far as the known scores allow. Returns the next trial or, at the top, those of the dependents."""
         if self.file.needs_holdout(self.options) and not self.holdout:
-            return [self._measure_training_set()]
+            return self._measure_training_set()
         try:
             best = climb(self._known_score, self.start)
         except NotTried as missing:
@@ -174,25 +174,33 @@ class Search:
             raise NotTried(index)
         return self.scores[index].key
 
-    def _measure_training_set(self) -> Task:
-        """Returns a run of one step, which sets the holdout. Only a run knows the size of every dataset and task."""
+    def _measure_training_set(self) -> list[Task]:
+        """Returns the first trial, with the holdout set, or a run of one step that sets it.
+
+        A user's task is only built, because its model or metrics may fail on a small holdout. Any other case needs
+        the run. So does a task that cannot be built, whose run then reports the error.
+        """
+
+        def hold_out_from(samples: int) -> list[Task]:
+            self.holdout = {"holdout": min(math.ceil(HOLDOUT_FRACTION * samples), MAX_HOLDOUT)}
+            return self.next_tasks()
 
         def record(_task: Task, outcome: Outcome) -> list[Task]:
             if not outcome.finished:
                 return self._start_dependents(self.start)
             rows = outcome.required_run.rows
-            samples = round(rows["samples"][-1] / rows["epoch"][-1]) + 1  # and the one that it has held out
-            self.holdout = {"holdout": min(math.ceil(HOLDOUT_FRACTION * samples), MAX_HOLDOUT)}
-            return self.next_tasks()
+            return hold_out_from(round(rows["samples"][-1] / rows["epoch"][-1]) + 1)  # it has held out one
 
         trial = self.file.defaults | self.options | self.file.tune | self.file.for_trials().overrides
         options = {name: trial[name] for name in DATA_OPTIONS if name in trial}
-        options |= {"workers": 1, "epochs": "1steps", "holdout": 1}
+        options |= {"workers": 1, "batch": 1, "epochs": "1steps", "holdout": 1}
         (case,) = cases_of(SweepFile({"name": self.file.name, "grid": [options]}, path=self.file.path), [options])
+        if samples := current_task.built(case).training_samples:
+            return hold_out_from(samples)
         case.label = "the size of the training set"
         log = FOLDER / self.file.name / f"{case.stem}.log"
         log.parent.mkdir(parents=True, exist_ok=True)
-        return Task(case, _scratch_folder(), then=record, log=log, shows_accuracy=False)
+        return [Task(case, _scratch_folder(), then=record, log=log, shows_accuracy=False)]
 
     def _trial(self, index: int) -> Task:
         def record(_task: Task, outcome: Outcome) -> list[Task]:

@@ -9,7 +9,7 @@ import pytest
 from skewbench import Error
 from skewbench.results.outcome import Outcome
 from skewbench.results.results_file import read_run
-from skewbench.sweep import sweep_file, tune
+from skewbench.sweep import runner, sweep_file, tune
 from tests.fixture import write_file
 from tests.results.example_results import write_example
 from tests.sweep.fake_driver import TRAIN, Workspace
@@ -173,6 +173,50 @@ def test_trials_hold_out_a_tenth_by_default(cli, tmp_path):
     assert "1 of 1 learning rates" in cli("sweep", "tune", path).stdout
     assert {read_run(trial).config["holdout"] for trial in tmp_path.glob("results/tuning/s/*.h5")} == {"81"}
     assert "--holdout" not in cli("sweep", "run", path, "--dry-run").stdout
+
+
+NEEDS_TWO_SAMPLES = """import torch
+from skewbench import TorchTask
+
+class Model(torch.nn.Linear):
+    def forward(self, x):
+        return super().forward(x).squeeze()
+
+def task(data):
+    samples = [(torch.tensor([k / 15, 1.0]), k % 2) for k in range(15)]
+    metrics = {"second": lambda output, target: float(output[1, 0])}
+    return TorchTask(model=Model(2, 2), loss=torch.nn.CrossEntropyLoss(), train=samples, test=samples, metrics=metrics)
+"""
+
+
+@pytest.mark.parametrize(
+    "options, holdout",
+    [
+        ({"task": "mine.py"}, 2),
+        ({"dataset": "synthetic:4x4x1,2,20,4", "model": "resnet20", "norm": "evo_norm_first", "batch": 4}, 2),
+        ({"dataset": "synthetic:4x4x1,2,8,4", "model": "logistic", "algorithm": "fedavg:fraction=0.5"}, 1),
+    ],
+)
+def test_the_holdout_is_found_for_tiny_data_and_any_model(tmp_path, monkeypatch, options, holdout):
+    if "task" in options:
+        pytest.importorskip("torch")
+        options = {"task": str(write_file(tmp_path / "mine.py", NEEDS_TWO_SAMPLES))}
+    monkeypatch.setattr(tune, "FOLDER", tmp_path)
+    content = {"name": "s", "defaults": {"workers": 2}, "grid": [options], "tune": {"lr": [1, 2]}}
+    file = sweep_file.SweepFile(content, tmp_path / "r.toml")
+    (task,) = tune.first_trials(file, file.untuned())
+    if task.log:
+        (task,) = task.then(task, runner.Runner(runner.Settings()).run_embedded(task, lambda: None))
+    assert task.case.options["holdout"] == holdout
+
+
+def test_a_failure_to_measure_the_training_set_names_its_log(work):
+    work.write('[tune]\nlr = [0.1, 0.2]\n[[grid]]\nskew = "iid"\n')
+    write_file(
+        work.bin / "train", TRAIN.replace("  fail)", "  iid)").replace("holdout;", "holdout batch;"), executable=True
+    )
+    log = re.search(r"log:\s+(.*)", work.sweep("tune", code=1))[1]
+    assert "the data ran away" in (work.root / log).read_text()
 
 
 @pytest.mark.parametrize(
