@@ -204,6 +204,7 @@ def test_a_file_with_two_meanings_offers_both(command, text, readings):
         ("topology", "0,1\n#N/A,2\n1,2", "line 2, column '1': #N/A"),
         ("topology --format adjacency-list", "0 1 #N/A\n1 2 0", "line 1, column 3: #N/A"),
         ("topology", "5 5 7\n2 1\n3 1\n3 2\n", "promises 7 entries, but 3 follow"),
+        ("topology", ",A,B,C,D\nA,,x,,x\nB,x,,x,\nC,,x,,x\nD,x,,x,\n", "from A to B is 'x'"),
         ("topology", "3 3 2\n2 1\n4 1\n", "line 3, '4 1', is outside the 3 nodes"),
         (SPLIT, "client,sample\n0,0\n1,2.5", "line 3, column 'sample': '2.5' is not a sample index"),
         (SPLIT, "client;sample\n0;0\n1;1.000", "may be 1 or 1000"),

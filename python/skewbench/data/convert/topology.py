@@ -143,7 +143,7 @@ def _formats_by_shape(rows: matrix.Rows) -> list[str]:
         return ["edge-list"]
     if not is_number(first[-1]) and abs(len(rows) - width) <= 1:
         if reading.name_key(first[-1]) in [reading.name_key(row[0]) for row in others]:  # it names rows and columns
-            if any(is_number(cell) for row in others for cell in row[1:]):
+            if not first[0] or any(is_number(cell) for row in others for cell in row[1:]):
                 return ["matrix"]
     possible = []
     has_header = not any(map(is_number, first)) and any(map(is_number, rows[-1]))
