@@ -188,7 +188,8 @@ std::optional<RunHistory> Checkpoints::read_unless_damaged(const std::string& pa
   if (provenance.format == kFormat) transfer_past(stream, past);
   const bool is_same_case = provenance.case_string == identity_.case_string;
   REQUIRE(is_same_case || (identity_.continues && identity_.continues(provenance.case_string, past.costs.step)),
-          "{} belongs to case {}, not {}; move it away", path, provenance.case_string, identity_.case_string);
+          "{} belongs to case {}, not {}; resume it with --case and the first string, or move it away", path,
+          provenance.case_string, identity_.case_string);
   const std::string changed = what_changed(provenance.program, provenance.data);
   REQUIRE(changed.empty() || rules_.if_changed != IfChanged::error,
           "{} changed since {} was written; pass --if-changed resume to use it anyway, or --if-changed restart to "

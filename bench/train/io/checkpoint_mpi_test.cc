@@ -199,7 +199,7 @@ TEST_F(CheckpointTest, RejectsAnotherCaseAndByDefaultAChangedProgramOrData) {
                                          [] { return std::string("other-data"); }};
   const Checkpoints::Identity other_program{kIdentity.case_string, "another", kIdentity.data},
       other_case{"b", kIdentity.program, kIdentity.data};
-  EXPECT_NE(why(other_case).find("belongs to case a case, not b; move it away"), std::string::npos) << why(other_case);
+  EXPECT_NE(why(other_case).find("belongs to case a case, not b; resume it"), std::string::npos) << why(other_case);
   EXPECT_NE(why(other_case, IfChanged::resume), "") << "no option accepts another case's state";
   EXPECT_NE(why(other_data).find("the data have changed since"), std::string::npos) << why(other_data);
   EXPECT_NE(why(other_program).find("the program has changed since"), std::string::npos) << why(other_program);

@@ -182,6 +182,10 @@ class TypedCaseRunner : public CaseRunner {
       agreed([&] { save_models(settings_, run_.data, run_.ctx, measurements_.evaluator(), result_.file()); });
     finish("PASSED", "", warning);
     progress_.result(last_row());
+    if (!settings_.options.is_default("stop-at"))
+      progress_.log(fmt::format("The averaged model has {} the target of {} after step {}.",
+                                measurements_.meets_target(last_row()) ? "met" : "not met",
+                                settings_.options.text("stop-at"), step_));
     progress_.file(run_.out);
   }
 

@@ -123,7 +123,8 @@ class FairDefaults(TrainTest):
     def test_a_target_that_is_met_within_a_round_ends_the_run_with_that_round(self):
         options = small(dataset=DATA, model="logistic", algorithm="fedavg:every=25", epochs="400steps")
         options += ["--eval-every", "11steps", "--stop-at", "30%"]
-        rows = self.train(*options)[0]
+        rows, _, log = self.train(*options)
+        self.assertIn("has met the target of 30% after step 25", log)
         self.assertEqual(rows["step"].tolist(), [0, 11, 22, 25])
         self.assertEqual(len(set(rows["loss"][-1])), 1)
         self.assertEqual(self.train(*options, "--last-round", "open")[0]["step"].tolist(), [0, 11])
