@@ -11,7 +11,7 @@ import numpy as np
 from skewbench.report import methods, tuning
 from skewbench.report.layout import listed
 from skewbench.report.result_table import Cell, Grid
-from skewbench.report.table_notes import OUTDATED_MARK
+from skewbench.report.table_notes import OUTDATED_MARK, UNRANKED
 from skewbench.results.outcome import Outcome
 
 SMALL_LOSS = 3.0  # points of accuracy; only the wording depends on it
@@ -39,7 +39,7 @@ def summary(grid: Grid) -> list[str]:
     if not results:
         return ["No run has a result to show."]
     if len(results) > 1 and grid.stops_at_target:
-        return ["These runs stop when they reach a target, so their last values do not rank them."]
+        return [UNRANKED]
     if len(grid.values("dataset")) > 1 or (not grid.has_accuracy and len(grid.values("model")) > 1):
         return ["These runs solve different tasks, so their last values do not rank them."]
     hardest = max(results, key=lambda result: (grid.skews.index(result.skew), result.workers))
@@ -121,23 +121,26 @@ def _ranking(grid: Grid, compared: list[Result]) -> str:
     best, last = compared[0], compared[-1]
     opening = _opening(grid, best)
     whose = _whose(grid)
-    if _value(grid, best) == _value(grid, last):
-        who = _subject([result.method for result in compared], "end")
+    leaders = [result.method for result in compared if _value(grid, result) == _value(grid, best)]
+    if len(leaders) == len(compared):
+        who = _subject(leaders, "tie" if len(leaders) > 1 else "end")
         quantity = "an accuracy" if grid.has_accuracy else "a loss"
         return f"{opening}{who} with {quantity} of {_value(grid, best)}{whose}."
 
     quantity = "highest accuracy" if grid.has_accuracy else "lowest loss"
-    sentences = [f"{opening}{best.method} has the {quantity}{whose}: {_value(grid, best)}."]
-    close = [other.method for other in compared[1:] if _may_be_chance(best, other)]
+    verb = "tie for" if len(leaders) > 1 else "has"
+    sentences = [f"{opening}{listed(leaders)} {verb} the {quantity}{whose}: {_value(grid, best)}."]
+    close = [other.method for other in compared[len(leaders) :] if _may_be_chance(best, other)]
     if len(compared) == 2:
         sentences.append(f"{last.method} has {_value(grid, last)}.")
         if close:
             sentences.append("The difference may be chance.")
     else:
         if close:
-            sentences.append(f"Its lead over {listed(close)} may be chance.")
-        sentences.append(f"{last.method} comes last, with {_value(grid, last)}.")
-        if last.method in close and len(last.values) > 1:
+            sentences.append(f"{'Their' if len(leaders) > 1 else 'Its'} lead over {listed(close)} may be chance.")
+        lowest = [result.method for result in compared if _value(grid, result) == _value(grid, last)]
+        sentences.append(f"{_subject(lowest, 'come')} last, with {_value(grid, last)}.")
+        if len(lowest) == 1 and last.method in close and len(last.values) > 1:
             sentences.append(f"Its seeds range from {min(last.values):.3g} to {max(last.values):.3g}.")
     samples = [result.samples for result in compared]
     if max(samples) > 1.1 * min(samples):

@@ -364,7 +364,7 @@ def points_lost(grid: Grid) -> Drawing | None:
         return None
 
     names = [end.name for end in _line_ends(lines, accuracy)]
-    if not tuning.is_ranked(grid):
+    if grid.stops_at_target or not tuning.is_ranked(grid):
         names.sort()
     skews = [skew for skew in grid.skews if any(curve.skew == skew for curve in lines)]
     counts = sorted({curve.workers for curve in lines})

@@ -12,11 +12,12 @@ import numpy as np
 
 from skewbench.file_names import LAUNCH
 from skewbench.option_values import NOT_PART_OF_A_CASE
-from skewbench.report import cost_range
+from skewbench.report import cost_range, stopping
 from skewbench.report.cost_range import Range
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.results.outcome import CHOSEN_BY_CASE, STATES, Outcome, state_text
 from skewbench.results.results_file import Run
+from skewbench.results.stored import StoredRun
 
 METRICS = {
     "mean": "mean worker",
@@ -125,12 +126,12 @@ class Cell:
         sent = self.payloads()
         return bytes_text(float(np.mean(sent))) if sent else "-"
 
-    def cost_range(self, target: float, cost: str) -> Range | None:
+    def cost_range(self, target: float, cost: str, metric: str = "mean") -> Range | None:
         """Returns the range of cost_text(), or None if it has no number. Bytes on a star are up plus down."""
         runs = self.finished
-        if not runs or not all(np.any(run.accuracy_percent() >= target) for run in runs):
+        if not runs or any(stopping.reaching(run, target, metric) is None for run in runs):
             return None
-        mean = np.mean([_cost_at_target(run, target, cost) for run in runs], axis=0)
+        mean = np.mean([_cost_at_target(run, target, cost, metric) for run in runs], axis=0)
         return Range(*mean.reshape(2, -1).sum(axis=1)) if np.isfinite(mean).all() else None
 
     def losses(self) -> list[float]:
@@ -141,19 +142,24 @@ class Cell:
         """Returns the mean bytes sent per worker in each finished run."""
         return [run.payload_per_worker()[-1] for run in self.finished]
 
-    def cost_text(self, target: float, cost: str) -> str:
-        """Returns the `cost`, "payload" or one of CLOCKS, until the mean worker accuracy reached `target`."""
+    def cost_text(self, target: float, cost: str, metric: str = "mean") -> str:
+        """Returns the `cost`, "payload" or one of CLOCKS, until the accuracy `metric` reached `target`."""
         if not self.finished:
             return self._state_text()
         if cost == "virtual" and any(run.has_old_clock for run in self.finished):
             return "-"
-        reached = [run for run in self.finished if np.any(run.accuracy_percent() >= target)]
-        if not reached:
+        reached = [run for run in self.finished if stopping.reaching(run, target, metric) is not None]
+        missed = [run for run in self.finished if stopping.reaching(run, target, metric) is None]
+        stops = list(filter(None, map(stopping.stopped_at, missed)))
+        if len(stops) == len(self.finished):  # with their full length, they might have reached it
+            return f"stopped at {stops[0]}"
+        if not reached and not stops:
             return "not reached"
         if len(reached) < len(self.finished):  # a mean over only the successful seeds would be biased
-            return f"reached by {len(reached)} of {len(self.finished)}"
+            stopped = f", {len(stops)} stopped at {stops[0]}" if stops else ""
+            return f"reached by {len(reached)} of {len(self.finished)}{stopped}"
 
-        mean = np.mean([_cost_at_target(run, target, cost) for run in reached], axis=0)
+        mean = np.mean([_cost_at_target(run, target, cost, metric) for run in reached], axis=0)
         if mean.ndim == 1:
             text = Range(*mean).text(time_text if cost in CLOCKS else bytes_text)
         else:
@@ -168,9 +174,9 @@ class Cell:
         return state_text(worst_state(self.cases))
 
 
-def _cost_at_target(run: Run, target: float, cost: str) -> np.ndarray:
+def _cost_at_target(run: Run, target: float, cost: str, metric: str) -> np.ndarray:
     """Returns the cost at both ends of its range. Bytes on a star are [up, down] at each."""
-    ends = cost_range.ends(run.rows["step"], int(np.argmax(run.accuracy_percent() >= target)))
+    ends = cost_range.ends(run.rows["step"], stopping.reaching(run, target, metric) or 0)
     if cost in CLOCKS:
         return np.where(run.rows["step"][ends] > 0, run.seconds(cost)[ends], 0)
     up_and_down = run.payload_up_and_down()
@@ -227,6 +233,22 @@ class Grid:
     def stops_at_target(self) -> bool:
         """Whether any case has --stop-at, so that final accuracies and losses do not rank the cases."""
         return bool(set(self.values("stop-at")) - {"none"})
+
+    @property
+    def stop_accuracies(self) -> dict[str, float]:
+        """The lowest accuracy of --stop-at in %, by skew. The suite's stored runs do not set it."""
+        found = defaultdict(list)
+        for case in self.cases:
+            if case.run is None or (isinstance(case.run, StoredRun) and case.run.is_shipped):
+                continue
+            if (percent := stopping.accuracy(case.run)) is not None:
+                found[case.options.get("skew", "")].append(percent)
+        return {skew: min(percents) for skew, percents in found.items()}
+
+    @property
+    def cost_metric(self) -> str:
+        """The key of METRICS whose accuracy must reach the target of a cost. --stop-at tests the averaged model."""
+        return "average" if self.stop_accuracies else "mean"
 
     @property
     def timed_runs(self) -> list[Run]:

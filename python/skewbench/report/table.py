@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from skewbench.report import cost_range, methods, speed_up, table_notes, tuning
+from skewbench.report import cost_range, methods, speed_up, stopping, table_notes, tuning
 from skewbench.report.cost_range import Range
-from skewbench.report.layout import Block, bytes_text
+from skewbench.report.layout import Block, bytes_text, listed
 from skewbench.report.result_table import (
     CLOCKS,
     METRICS,
@@ -28,7 +28,7 @@ from skewbench.report.result_table import (
     worst_state,
 )
 from skewbench.report.sweep_results import SweepResults
-from skewbench.report.table_notes import NO_CASE, OUTDATED_MARK, UNFINISHED
+from skewbench.report.table_notes import NO_CASE, OUTDATED_MARK, UNFINISHED, UNRANKED
 from skewbench.results import stored
 from skewbench.results.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
 
@@ -150,7 +150,7 @@ def _old_clock_notes(grid: Grid) -> list[str]:
 def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> dict[str, Block]:
     """Returns the tables that apply to a sweep, by name: accuracy (or loss), cost, own, metrics, traffic, speed-up.
 
-    Costs are taken at `target` percent. Its default is the sweep file's value for each skew, or DEFAULT_TARGET.
+    Costs are taken at `target` percent. For each skew, it defaults to [target], --stop-at or DEFAULT_TARGET.
     Only the first table is returned even if it has no number, since it shows the state of each case.
     """
     if grid.has_accuracy:
@@ -160,7 +160,7 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
         columns = {grid.metric_name(metric): _accuracy_column(grid, metric) for metric in metrics}
         name, main = "accuracy", _block(grid, "Accuracy in %", columns)
     else:
-        loss = Column(Cell.loss_text, None if grid.stops_at_target else Cell.losses)
+        loss = Column(Cell.loss_text, Cell.losses)
         name, main = "loss", _block(grid, "Loss of the averaged model", {"loss": loss})
     main.notes += table_notes.main(sweep, grid)
     blocks = {name: main}
@@ -171,32 +171,47 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
         blocks |= _other_blocks(grid)
     for name, block in blocks.items():
         block.name = f"{sweep.name} {name}"
+        if name not in ("cost", "speed-up"):
+            _note_stopping(block, grid)
         block.warn(sweep.problems)
     return blocks
+
+
+def _note_stopping(block: Block, grid: Grid) -> None:
+    """Takes the bold from a table of last values if the runs stop at a target, and says why."""
+    if grid.stops_at_target and len(grid.cells) > 1:
+        block.best.clear()
+        block.notes.append(UNRANKED)
+        block.warn([UNRANKED])
 
 
 def why_no_costs(sweep: SweepResults, grid: Grid, target: float | None) -> str:
     """Returns advice if runs have finished but none reaches its target accuracy, or else an empty string."""
     targets = _targets(sweep, grid, target)
+    metric = grid.cost_metric
     accuracies: list[float] = []
     for row in grid.rows:
         for skew, cell in row.cells.items():
             for run in cell.finished:
-                if np.any(run.accuracy_percent() >= targets[skew]):
+                if stopping.reaching(run, targets[skew], metric) is not None:
                     return ""
-                accuracies += filter(math.isfinite, run.accuracy_percent())
+                accuracies += filter(math.isfinite, run.accuracy_percent(metric))
     if not accuracies:
         return ""
+    stops = sorted({stopping.stopped_at(run) for cell in grid.cells for run in cell.finished} - {""})
+    whose = "" if metric == "mean" else f" ({METRICS[metric]})"
+    cause = f"--stop-at ended runs at {listed(stops)}; " if stops else ""
     return (
-        f"no finished run reaches {_targets_text(targets)}, and the highest accuracy is {max(accuracies):.1f} %; "
-        "choose a lower --target"
+        f"no finished run reaches {_targets_text(targets)}, and the highest accuracy{whose} is "
+        f"{max(accuracies):.1f} %; {cause}choose a lower --target"
     )
 
 
 def _targets(sweep: SweepResults, grid: Grid, target: float | None) -> dict[str, float]:
     """Returns the target accuracy in % for each skew."""
     if target is None:
-        return {skew: sweep.targets.get(skew, DEFAULT_TARGET) for skew in grid.skews}
+        stated = grid.stop_accuracies | sweep.targets
+        return {skew: stated.get(skew, DEFAULT_TARGET) for skew in grid.skews}
     return dict.fromkeys(grid.skews, target)
 
 
@@ -208,7 +223,7 @@ def _targets_text(targets: dict[str, float]) -> str:
 
 
 def _accuracy_column(grid: Grid, metric: str) -> Column:
-    values = None if grid.stops_at_target else functools.partial(Cell.accuracies, metric=metric)
+    values = functools.partial(Cell.accuracies, metric=metric)
     return Column(functools.partial(Cell.accuracy_text, metric=metric), values, higher_is_better=True)
 
 
@@ -229,7 +244,7 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     """Returns a sweep in one table, the best method first if there is one: accuracies, and the bytes sent."""
     strongest = grid.skews[-1]
     labels = ["workers"] if "workers" in grid.varied else []
-    rows = _best_first(grid) if tuning.is_ranked(grid) else grid.rows
+    rows = _best_first(grid) if tuning.is_ranked(grid) and not grid.stops_at_target else grid.rows
     block = Block(f"Accuracy in % ({grid.metric_name()})", ["method", *labels], [], 1 + len(labels), name=sweep.name)
     for row in rows:
         block.rows.append([methods.label(grid, row), *(row.options[option] for option in labels)])
@@ -245,6 +260,7 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
         f"worst: the {worst}; sent: mean bytes per worker; both at {strongest}",
         *table_notes.main(sweep, grid),
     ]
+    _note_stopping(block, grid)
     _warn_of_rows(block, grid, rows)
     block.warn(sweep.problems)
     return block
@@ -330,22 +346,30 @@ def _metric_block(grid: Grid, name: str) -> Block:
     return block
 
 
-def _cost_column(targets: dict[str, float], cost: str) -> Column:
+def _cost_column(targets: dict[str, float], cost: str, metric: str) -> Column:
     def target(cell: Cell) -> float:
         return targets[cell.cases[0].options["skew"]]
 
     return Column(
-        lambda cell: cell.cost_text(target(cell), cost), ranges=lambda cell: cell.cost_range(target(cell), cost)
+        lambda cell: cell.cost_text(target(cell), cost, metric),
+        ranges=lambda cell: cell.cost_range(target(cell), cost, metric),
     )
 
 
 def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
-    columns = {"bytes per worker": _cost_column(targets, "payload")}
+    metric = grid.cost_metric
+    columns = {"bytes per worker": _cost_column(targets, "payload", metric)}
     if grid.has_times:
-        columns[CLOCKS[grid.clock]] = _cost_column(targets, grid.clock)
+        columns[CLOCKS[grid.clock]] = _cost_column(targets, grid.clock, metric)
     cost = "Cost" if grid.has_times else "Bytes per worker"
-    block = _block(grid, f"{cost} until the mean worker accuracy reaches {_targets_text(targets)}", columns)
+    whose = "mean worker" if metric == "mean" else "averaged model's"
+    block = _block(grid, f"{cost} until the {whose} accuracy reaches {_targets_text(targets)}", columns)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
+    if metric == "average":
+        block.notes.append("a run that --stop-at ended at this target or a lower one counts until its end")
+        block.warn([block.title])  # CSV has no title
+    if any("stopped at" in text for row in block.rows for text in row[block.labels :]):
+        block.notes.append("stopped at: --stop-at ended the run before it reached the target of this table")
     if any(" to " in text or "≤" in text for row in block.rows for text in row[block.labels :]):
         block.notes.append("a to b, ≤ b: the target was reached between two evaluations; --eval-every narrows that")
     block.notes += table_notes.sampling(grid) + grid.seed_notes() + _old_clock_notes(grid)

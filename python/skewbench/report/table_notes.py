@@ -12,6 +12,7 @@ from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
 OUTDATED_MARK = "‡"
 NO_CASE = "·"
 UNFINISHED = "(in brackets): not finished, the latest evaluation so far"
+UNRANKED = "These runs stop when they reach a target, so their last values do not rank them."
 
 
 def sampling(grid: Grid) -> list[str]:

@@ -143,3 +143,13 @@ def test_a_run_without_a_shard_order_counts_as_sequential_beside_both_orders(run
     grid = runs.grid()
     assert [row.options["shard-order"] for row in grid.rows] == ["random", "sequential"]
     assert answer.cautions(grid)[-1].endswith("can exaggerate the cost of skew.")
+
+
+def test_methods_with_equal_values_tie(runs):
+    write(runs, "d_psgd", 1, 1)
+    write(runs, "relaysgd", 1, 1)
+    assert answer.summary(runs.grid()) == ["On IID data, D-PSGD and RelaySGD tie with an accuracy of 100.0 %."]
+    write(runs, "sgp", 0.5, 0.5)
+    assert answer.summary(runs.grid()) == [
+        "On IID data, D-PSGD and RelaySGD tie for the highest accuracy: 100.0 %. SGP comes last, with 50.0 %."
+    ]

@@ -415,3 +415,40 @@ def test_tables_without_a_number_are_left_out(runs):
     runs.write(RISING)
     assert "cost" in tables(runs, target=80) and "cost" not in tables(runs, target=90)
     assert "reaches 90 %, and the highest accuracy is 85.0 %" in table.why_no_costs(runs.load(), runs.grid(), 90)
+
+
+def test_costs_follow_the_accuracy_of_stop_at(runs):
+    low = [[0.1, 0.1], [0.2, 0.2], [0.3, 0.3]]
+    # 100 * 0.57 is below 57. FedAvg meets the target within a round, and stops at its end.
+    averages = {"d_psgd": [0.1, 0.4, 0.57], "fedavg": [0.1, 0.6, 0.7], "sgp": [0.1, 0.2, 0.3]}
+    for algorithm, average in averages.items():
+        runs.write(low, {"algorithm": algorithm, "stop-at": "57%"}, average=average)
+    cost = tables(runs)["cost"]
+    assert cost.title == "Cost until the averaged model's accuracy reaches 57 %"
+    assert cost.title in layout.as_csv(cost)
+    assert [row[1] for row in cost.rows] == ["10 kB to 20 kB", "10 kB to 20 kB", "not reached"]
+    assert [row[1] for row in tables(runs, 60)["cost"].rows] == ["stopped at 57 %", "10 kB to 20 kB", "not reached"]
+    assert "--stop-at ended runs at 57 %" in table.why_no_costs(runs.load(), runs.grid(), 99)
+
+
+def test_a_run_that_stopped_at_a_loss_has_not_missed_an_accuracy(runs):
+    runs.write(options={"stop-at": "0.5"}, loss_of_average=[2, 0.4])
+    assert runs.cell().cost_text(95, "payload") == "stopped at loss 0.5"
+    runs.write([[0.1, 0.1], [1, 1]], {"stop-at": "0.5", "seed": "2"})
+    assert runs.cell().cost_text(95, "payload") == "reached by 1 of 2, 1 stopped at loss 0.5"
+
+
+def test_our_stored_runs_have_the_costs_of_the_mean_worker():
+    sweep = sweep_cases.load_runs([str(paths.ROOT / "results/stored/leaderboard-mlp16.csv")], paths.WORK)
+    assert table.all_blocks(sweep, Grid(sweep.cases))["cost"].title.endswith("mean worker accuracy reaches 80 %")
+
+
+def test_last_values_do_not_rank_runs_that_stop_at_a_target(runs):
+    for algorithm, value, sent in (("d_psgd", 0.9, 1000), ("relaysgd", 0.95, 10)):
+        runs.write([[0.1, 0.1], [value, value]], {"algorithm": algorithm, "stop-at": "90%"}, payload_per_step=sent)
+    brief = table.brief_block(runs.load(), runs.grid())
+    assert [row[0] for row in brief.rows] == ["D-PSGD", "RelaySGD"]
+    for block in (brief, tables(runs)["accuracy"], tables(runs)["traffic"]):
+        assert not block.best
+        for format in layout.FORMATS:
+            assert "their last values do not rank them" in one_line(layout.render(block, format))
