@@ -53,7 +53,7 @@ MAX_LINES = 80  # of tables in the terminal
     "--target",
     type=click.FloatRange(0, 100),
     metavar="PERCENT",
-    help="Accuracy at which bytes and time are taken. [from the sweep file, else 80]",
+    help="Accuracy at which bytes and time are taken. [from the sweep file or --stop-at, else 80]",
 )
 @click.option(
     "--figures",
