@@ -56,7 +56,7 @@ class AgainstBuiltIn(RunTest):
 
     def test_fedavg_with_adam(self):
         options = {**SMALL, "topology": "complete", "optimizer": "adam", "lr": "0.01", "lr-schedule": "warmup:1"}
-        self.assert_matches("fedavg", "fedavg:every=3", options, 1, 1e-5)
+        self.assert_matches("fedavg_to_the_end", "fedavg:every=3", options, 1, 1e-5)
 
     def test_an_encoded_mean_has_the_values_bytes_and_times_of_the_option(self):
         for rule, codec, ranks in (("bf16_all_reduce", "bf16", 1), ("int8_all_reduce", "int8:group=3", 2)):

@@ -269,7 +269,7 @@ def test_no_process_outlives_the_caller(folder, number):
     with subprocess.Popen([sys.executable, "-c", script], cwd=folder, stderr=subprocess.DEVNULL) as caller:
         try:
             wait_for(lambda: (folder / "a.running.txt").exists() or caller.poll())
-            assert len(processes_in(folder)) > 2
+            assert len(processes_in(folder)) == 2  # the caller and the driver, which needs no launcher
         finally:
             caller.send_signal(number)
     if number == signal.SIGKILL:
