@@ -72,9 +72,7 @@ class Workspace:
     def rank(self):
         """Waits for the rank of the only case, and returns its process ID."""
         (log,) = wait_for(lambda: self.files("*.log"))
-        launcher = wait_for(lambda: re.findall(r"start pid (\d+)", log.read_text()))[-1]
-        ranks = wait_for(lambda: set(launch.session_members(int(launcher))) - {int(launcher)})
-        return min(ranks)
+        return int(wait_for(lambda: re.findall(r"start pid (\d+)", log.read_text()))[-1])
 
 
 @pytest.fixture
@@ -143,7 +141,7 @@ def test_every_signal_leaves_a_checkpoint_and_no_process(work):
         session = os.getsid(work.rank())
         process.send_signal(number)
         assert process.wait(TIMEOUT) == code
-        wait_for(lambda own=session: not launch.session_members(own))  # a case runs until its launcher exits
+        wait_for(lambda own=session: not launch.session_members(own))
         log = work.files("*.log")[0].read_text()
         assert (f"resuming after step {step} " in log) == (step > 0)
         assert ("stopped on request" in log) == (code > 0)
