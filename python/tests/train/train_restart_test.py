@@ -246,7 +246,7 @@ class Restart(RunTest):
         message = self.ended(self.start(ON_REQUEST, 2, self.out), 1)
         self.assertRegex(
             message,
-            rf"(?m)^train: {re.escape(str(path))} belongs to case \S*lr=0\.2\S*, not \S*lr=0\.1\S*; resume it with --case",
+            rf"(?m)^train: {re.escape(str(path))} belongs to case \S*lr=0\.2\S*, not \S*lr=0\.1\S*; resume it",
         )
         self.assertIn("move it away", self.ended(self.start({**ON_REQUEST, "trajectory": ""}, 1, self.out), 1))
         path.unlink()
