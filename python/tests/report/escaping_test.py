@@ -51,4 +51,5 @@ def test_only_the_exported_evaluations_have_the_apostrophe(tmp_path):
     runs.write(options={"model": "=1+1"})
     evaluations.write_csv(runs.load().cases, tmp_path / "rows.csv", for_spreadsheets=True)
     assert {row["model"] for row in csv.DictReader((tmp_path / "rows.csv").read_text().splitlines())} == {"'=1+1"}
+    pytest.importorskip("pandas", reason="pandas is missing; `make python` installs it")
     assert set(skewbench.read(tmp_path / "s").model) == {"=1+1"}
