@@ -1,8 +1,8 @@
 // Loads AG News (Zhang, Zhao and LeCun, 2015) as a hashed bag of words.
 // The papers fine-tune DistilBERT, which uses word order. Word counts suit the models in this suite.
 
-#include "kernels/base/error.h"
-#include "kernels/base/text_file.h"
+#include "base/error.h"
+#include "base/text_file.h"
 #include "partitions/data_folder.h"
 #include "partitions/input_file.h"
 #include "partitions/loaders.h"

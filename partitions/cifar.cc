@@ -1,6 +1,6 @@
 #include <filesystem>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/data_folder.h"
 #include "partitions/input_file.h"
 #include "partitions/loaders.h"

@@ -7,7 +7,7 @@
 #include <cctype>
 #include <cstdlib>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::partitions {
 namespace {

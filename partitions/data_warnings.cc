@@ -7,7 +7,7 @@
 #include <set>
 #include <string_view>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/sample_fingerprints.h"
 
 namespace skewbench::partitions {

@@ -6,7 +6,7 @@
 #include <iterator>
 #include <numeric>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/loaders.h"
 #include "partitions/partition.h"
 #include "partitions/sample_fingerprints.h"

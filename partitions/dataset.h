@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/names.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/names.h"
 #include "partitions/mapped_file.h"
 #include "partitions/shared_samples.h"
 

@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/data_folder.h"
 #include "partitions/input_file.h"
 #include "partitions/loaders.h"

@@ -7,7 +7,7 @@
 #include <cmath>
 #include <map>
 
-#include "kernels/base/compare.h"
+#include "base/compare.h"
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 #include "partitions/loaders.h"

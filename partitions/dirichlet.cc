@@ -6,7 +6,7 @@
 #include <limits>
 #include <numeric>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/shards.h"
 
 namespace skewbench::partitions {

@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/dirichlet.h"
 #include "partitions/shards.h"
 

@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/class_shares.h"
 #include "partitions/shards.h"
 

@@ -6,8 +6,8 @@
 #include <map>
 #include <numeric>
 
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/random.h"
 
 namespace skewbench::partitions::exact_classes_test {
 

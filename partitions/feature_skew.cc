@@ -4,8 +4,8 @@
 #include <cmath>
 #include <numbers>
 
-#include "kernels/base/names.h"
-#include "kernels/base/random.h"
+#include "base/names.h"
+#include "base/random.h"
 #include "partitions/partition.h"
 
 namespace skewbench::partitions {

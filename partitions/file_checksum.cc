@@ -16,8 +16,8 @@
 #include <memory>
 #include <vector>
 
-#include "kernels/base/error.h"
-#include "kernels/base/hdf5_handles.h"
+#include "base/error.h"
+#include "base/hdf5_handles.h"
 #include "partitions/value_name.h"
 
 namespace skewbench::partitions {

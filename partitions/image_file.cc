@@ -4,8 +4,8 @@
 #include <functional>
 #include <numeric>
 
-#include "kernels/base/error.h"
-#include "kernels/base/hdf5_handles.h"
+#include "base/error.h"
+#include "base/hdf5_handles.h"
 #include "partitions/loaders.h"
 #include "partitions/value_name.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::partitions {
 

@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/shards.h"
 
 namespace skewbench::partitions {

@@ -11,7 +11,7 @@
 #include <cstring>
 #include <vector>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::partitions {
 namespace {

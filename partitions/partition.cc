@@ -7,8 +7,8 @@
 #include <numeric>
 #include <set>
 
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/random.h"
 #include "partitions/dirichlet.h"
 #include "partitions/exact_classes.h"
 #include "partitions/label_skew.h"

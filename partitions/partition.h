@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "kernels/base/names.h"
+#include "base/names.h"
 
 namespace skewbench::partitions {
 

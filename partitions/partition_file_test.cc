@@ -8,7 +8,7 @@
 #include <chrono>
 #include <thread>
 
-#include "kernels/base/liveness.h"
+#include "base/liveness.h"
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 

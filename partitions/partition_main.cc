@@ -8,9 +8,9 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "kernels/base/error.h"
-#include "kernels/base/partial_file.h"
-#include "kernels/base/version.h"
+#include "base/error.h"
+#include "base/partial_file.h"
+#include "base/version.h"
 #include "partitions/data_warnings.h"
 #include "partitions/dataset.h"
 #include "partitions/dataset_name.h"

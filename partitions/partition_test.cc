@@ -7,8 +7,8 @@
 #include <map>
 #include <set>
 
-#include "kernels/base/compare.h"
-#include "kernels/base/random.h"
+#include "base/compare.h"
+#include "base/random.h"
 #include "kernels/testing/test_arrays.h"
 #include "partitions/dataset.h"
 

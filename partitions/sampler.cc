@@ -5,8 +5,8 @@
 #include <cstring>
 #include <limits>
 
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/random.h"
 
 namespace skewbench::partitions {
 

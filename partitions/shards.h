@@ -5,8 +5,8 @@
 #include <span>
 #include <vector>
 
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/random.h"
 #include "partitions/partition.h"
 
 namespace skewbench::partitions {

@@ -4,7 +4,7 @@
 #include <ranges>
 #include <type_traits>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/dataset.h"
 
 namespace skewbench::partitions {

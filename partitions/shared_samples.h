@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <span>
 
+#include "base/process_file.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/process_file.h"
 
 namespace skewbench::partitions {
 

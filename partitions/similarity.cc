@@ -5,7 +5,7 @@
 #include <cmath>
 #include <limits>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "partitions/shards.h"
 
 namespace skewbench::partitions {

@@ -2,9 +2,9 @@
 #include <cmath>
 #include <numbers>
 
-#include "kernels/base/error.h"
-#include "kernels/base/host_memory.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/host_memory.h"
+#include "base/random.h"
 #include "partitions/loaders.h"
 
 namespace skewbench::partitions {

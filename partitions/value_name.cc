@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <string_view>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
+#include "base/error.h"
+#include "base/names.h"
 #include "partitions/file_checksum.h"
 
 namespace skewbench::partitions {

@@ -4,13 +4,13 @@
 #include <cmath>
 #include <set>
 
+#include "base/compare.h"
+#include "base/error.h"
+#include "base/host_memory.h"
+#include "base/names.h"
 #include "bench/comm/limits.h"
 #include "bench/comm/operation.h"
 #include "comm/exchange/placement.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/error.h"
-#include "kernels/base/host_memory.h"
-#include "kernels/base/names.h"
 
 namespace skewbench::bench_comm {
 namespace {

@@ -5,9 +5,9 @@
 #include <map>
 #include <utility>
 
+#include "base/random.h"
 #include "bench/comm/case_fixture.h"
 #include "comm/codec/codec.h"
-#include "kernels/base/random.h"
 #include "kernels/quantize/low_precision.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"

@@ -23,13 +23,13 @@
 #include <memory>
 #include <tuple>
 
+#include "base/compare.h"
+#include "base/version.h"
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
 #include "bench/comm/measure.h"
 #include "bench/comm/plan.h"
 #include "bench/harness/environment.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/version.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::bench_comm {

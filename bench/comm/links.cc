@@ -7,8 +7,8 @@
 #include <limits>
 #include <span>
 
+#include "base/partial_file.h"
 #include "bench/comm/limits.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::bench_comm {
 namespace {

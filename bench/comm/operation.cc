@@ -2,6 +2,7 @@
 
 #include <deque>
 
+#include "base/error.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "comm/all_reduce/encoded_all_reduce.h"
 #include "comm/codec/codec.h"
@@ -9,7 +10,6 @@
 #include "comm/compressed/compressed.h"
 #include "comm/relaysum/encoded_relaysum.h"
 #include "comm/relaysum/relaysum.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::bench_comm {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
+#include "base/error.h"
+#include "base/integers.h"
 #include "bench/comm/links.h"
 #include "bench/comm/operation.h"
-#include "kernels/base/error.h"
-#include "kernels/base/integers.h"
 
 namespace skewbench::bench_comm {
 namespace {

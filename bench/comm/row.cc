@@ -6,8 +6,8 @@
 #include <cmath>
 #include <sstream>
 
+#include "base/integers.h"
 #include "bench/comm/operation.h"
-#include "kernels/base/integers.h"
 
 namespace skewbench::bench_comm {
 namespace {

@@ -9,8 +9,8 @@
 #include <map>
 #include <sstream>
 
+#include "base/partial_file.h"
 #include "comm/exchange/testing/mpi_test_main.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::harness::environment_mpi_test {
 

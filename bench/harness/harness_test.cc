@@ -5,10 +5,10 @@
 #include <limits>
 #include <numeric>
 
+#include "base/error.h"
+#include "base/hdf5_handles.h"
 #include "bench/harness/results.h"
 #include "bench/harness/sample_stats.h"
-#include "kernels/base/error.h"
-#include "kernels/base/hdf5_handles.h"
 #include "kernels/testing/temporary_folder.h"
 
 namespace skewbench::harness::harness_test {

@@ -8,9 +8,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "kernels/base/error.h"
-#include "kernels/base/hdf5_handles.h"
-#include "kernels/base/partial_file.h"
+#include "base/error.h"
+#include "base/hdf5_handles.h"
+#include "base/partial_file.h"
 
 namespace skewbench::harness {
 namespace {

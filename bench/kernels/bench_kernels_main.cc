@@ -22,14 +22,14 @@
 #include <optional>
 #include <set>
 
+#include "base/error.h"
+#include "base/names.h"
+#include "base/partial_file.h"
+#include "base/version.h"
 #include "bench/harness/environment.h"
 #include "bench/kernels/operations.h"
 #include "bench/kernels/peaks.h"
 #include "bench/kernels/runner.h"
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
-#include "kernels/base/partial_file.h"
-#include "kernels/base/version.h"
 #include "kernels/products/dnnl_version.h"
 
 namespace skewbench::bench_kernels {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "kernels/base/random.h"
+#include "base/random.h"
 
 namespace skewbench::bench_kernels {
 namespace {

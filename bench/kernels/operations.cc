@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::bench_kernels {
 

@@ -5,9 +5,9 @@
 
 #include <algorithm>
 
+#include "base/error.h"
 #include "bench/kernels/timer.h"
 #include "bench/step/clock.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels {
 namespace {

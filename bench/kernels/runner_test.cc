@@ -5,9 +5,9 @@
 
 #include <thread>
 
+#include "base/error.h"
 #include "bench/kernels/operations.h"
 #include "bench/step/clock.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::bench_kernels::runner_test {
 

@@ -8,8 +8,8 @@
 #include <filesystem>
 #include <sstream>
 
-#include "kernels/base/error.h"
-#include "kernels/base/text_file.h"
+#include "base/error.h"
+#include "base/text_file.h"
 
 namespace skewbench::bench_kernels {
 namespace {

@@ -17,6 +17,7 @@
 #include <optional>
 #include <string>
 
+#include "base/version.h"
 #include "bench/harness/environment.h"
 #include "bench/step/clock.h"
 #include "bench/step/speed.h"
@@ -25,7 +26,6 @@
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/case_runner.h"
 #include "bench/train/tasks/make_task.h"
-#include "kernels/base/version.h"
 #include "kernels/products/dnnl_version.h"
 
 namespace skewbench::train {

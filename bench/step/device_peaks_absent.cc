@@ -1,5 +1,5 @@
+#include "base/error.h"
 #include "bench/step/device_peaks.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::train {
 

@@ -9,13 +9,13 @@
 #include <string>
 #include <vector>
 
+#include "base/random.h"
 #include "bench/harness/sample_stats.h"
 #include "bench/step/clock.h"
 #include "bench/step/verdict.h"
 #include "bench/train/models/models.h"
 #include "bench/train/models/network.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/random.h"
 #include "kernels/sgd/sgd.h"
 
 namespace skewbench::train {

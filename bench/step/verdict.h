@@ -4,9 +4,9 @@
 #include <functional>
 #include <string>
 
+#include "base/compare.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/step/context.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::train {
 

@@ -10,6 +10,9 @@
 #include <cstdlib>
 #include <optional>
 
+#include "base/compare.h"
+#include "base/host_memory.h"
+#include "base/partial_file.h"
 #include "bench/harness/environment.h"
 #include "bench/train/io/trace.h"
 #include "bench/train/parsing/case_string.h"
@@ -19,9 +22,6 @@
 #include "bench/train/run/timing_run.h"
 #include "bench/train/tasks/python_process.h"
 #include "comm/exchange/reordering.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/host_memory.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 namespace {

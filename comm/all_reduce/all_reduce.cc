@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <numeric>
 
+#include "base/error.h"
+#include "base/integers.h"
 #include "comm/exchange/phase_timer.h"
-#include "kernels/base/error.h"
-#include "kernels/base/integers.h"
 
 namespace skewbench::all_reduce {
 

@@ -5,11 +5,11 @@
 
 #include <gtest/gtest.h>
 
+#include "base/compare.h"
 #include "comm/all_reduce/encoded_all_reduce.h"
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 #include "comm/exchange/testing/scheme_vectors.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::all_reduce::all_reduce_mpi_test {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <map>
 
-#include "kernels/base/integers.h"
+#include "base/integers.h"
 
 namespace skewbench::all_reduce {
 namespace {

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <type_traits>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::codec {

@@ -1,7 +1,7 @@
 // Tests every codec on a vector of several tensors: message lengths, bytes against the reference kernels, and errors.
 #include "comm/codec/codec.h"
 
-#include "kernels/base/names.h"
+#include "base/names.h"
 #include "kernels/quantize/low_precision.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"

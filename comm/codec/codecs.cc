@@ -4,8 +4,8 @@
 #include <cmath>
 #include <map>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
+#include "base/error.h"
+#include "base/names.h"
 #include "kernels/device/queue.h"
 #include "kernels/quantize/low_precision.h"
 #include "kernels/quantize/ranges.h"

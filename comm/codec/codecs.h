@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "kernels/base/parameters.h"
-#include "kernels/base/philox.h"
+#include "base/parameters.h"
+#include "base/philox.h"
 #include "kernels/device/memory.h"
 #include "kernels/quantize/segments.h"
 

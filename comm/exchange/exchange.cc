@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/random.h"
 #include "comm/exchange/phase_timer.h"
 #include "comm/exchange/reordering.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::exchange {
 

@@ -10,9 +10,9 @@
 #include <numeric>
 #include <utility>
 
+#include "base/compare.h"
 #include "comm/exchange/all_gather.h"
 #include "comm/exchange/testing/exchange_cases.h"
-#include "kernels/base/compare.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::exchange::exchange_mpi_test {

@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "comm/exchange/watchdog.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::exchange {
 

@@ -2,8 +2,8 @@
 
 #include <chrono>
 
+#include "base/error.h"
 #include "comm/exchange/watchdog.h"
-#include "kernels/base/error.h"
 #include "kernels/device/nvtx.h"
 
 namespace skewbench::exchange {

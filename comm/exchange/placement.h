@@ -1,7 +1,7 @@
 // Assigns consecutive workers to each rank. The first (workers % ranks) ranks host one extra worker.
 #pragma once
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::exchange {
 

@@ -9,12 +9,12 @@
 #include <memory>
 #include <vector>
 
+#include "base/spread_values.h"
 #include "comm/exchange/mpi_support.h"
 #include "comm/exchange/placement.h"
 #include "comm/exchange/rank_times.h"
 #include "comm/topology/comm_trace.h"
 #include "comm/topology/timing.h"
-#include "kernels/base/spread_values.h"
 #include "kernels/device/state.h"
 
 namespace skewbench::exchange {

@@ -7,8 +7,8 @@
 #include <map>
 #include <set>
 
+#include "base/partial_file.h"
 #include "comm/exchange/reordering.h"
-#include "kernels/base/partial_file.h"
 #include "kernels/device/device.h"
 
 namespace skewbench::exchange {

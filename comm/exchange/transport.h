@@ -10,10 +10,10 @@
 #include <string>
 #include <vector>
 
+#include "base/names.h"
 #include "comm/exchange/mpi_support.h"
 #include "comm/exchange/watchdog.h"
 #include "comm/topology/topology.h"
-#include "kernels/base/names.h"
 #include "kernels/device/arena.h"
 #include "kernels/device/memory.h"
 #include "kernels/device/state.h"

@@ -14,10 +14,10 @@
 #include <exception>
 #include <iterator>
 
+#include "base/process_file.h"
 #include "comm/exchange/reordering.h"
 #include "comm/exchange/transport.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/process_file.h"
 #include "kernels/device/arena.h"
 
 namespace skewbench::exchange {

@@ -9,9 +9,9 @@
 #include <limits>
 #include <utility>
 
+#include "base/compare.h"
 #include "comm/exchange/testing/scheme_vectors.h"
 #include "comm/exchange/testing/test_world.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::gossip::gossip_mpi_test {
 

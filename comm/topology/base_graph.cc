@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <numeric>
 
+#include "base/error.h"
 #include "comm/topology/families.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::topology {
 

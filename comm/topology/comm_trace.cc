@@ -8,7 +8,7 @@
 #include <numeric>
 #include <sstream>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::topology {
 namespace {

@@ -6,7 +6,7 @@
 
 #include <sstream>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::topology::comm_trace_test {
 

@@ -8,10 +8,10 @@
 #include <sstream>
 #include <string_view>
 
+#include "base/error.h"
+#include "base/table_file.h"
+#include "base/text_file.h"
 #include "comm/topology/families.h"
-#include "kernels/base/error.h"
-#include "kernels/base/table_file.h"
-#include "kernels/base/text_file.h"
 
 namespace skewbench::topology {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::topology {
 

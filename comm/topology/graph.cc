@@ -1,8 +1,8 @@
 #include <algorithm>
 
+#include "base/error.h"
 #include "comm/topology/grid.h"
 #include "comm/topology/topology.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::topology {
 

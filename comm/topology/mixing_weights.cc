@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/error.h"
 #include "comm/topology/families.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::topology {
 

@@ -7,9 +7,9 @@
 #include <numbers>
 #include <numeric>
 
+#include "base/random.h"
 #include "comm/topology/topology.h"
 #include "comm/topology/topology_cases.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::topology::mixing_weights_test {
 

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "kernels/base/names.h"
-#include "kernels/base/spread_values.h"
+#include "base/names.h"
+#include "base/spread_values.h"
 
 namespace skewbench::topology {
 

@@ -13,9 +13,9 @@
 #include <map>
 #include <numeric>
 
+#include "base/error.h"
+#include "base/table_file.h"
 #include "comm/topology/network.h"
-#include "kernels/base/error.h"
-#include "kernels/base/table_file.h"
 
 namespace skewbench::topology {
 namespace {

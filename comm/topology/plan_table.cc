@@ -8,10 +8,10 @@
 #include <optional>
 #include <vector>
 
+#include "base/error.h"
+#include "base/names.h"
 #include "comm/topology/plan.h"
 #include "comm/topology/timing.h"
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
 
 namespace skewbench::topology {
 

@@ -4,9 +4,9 @@
 // Unlike the pairing model, it takes any degree.
 #include <algorithm>
 
+#include "base/error.h"
+#include "base/random.h"
 #include "comm/topology/families.h"
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::topology {
 

@@ -1,6 +1,6 @@
 
+#include "base/error.h"
 #include "comm/topology/families.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::topology {
 

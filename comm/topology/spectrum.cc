@@ -9,9 +9,9 @@
 #include <numeric>
 #include <utility>
 
+#include "base/error.h"
+#include "base/random.h"
 #include "comm/topology/families.h"
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::topology {
 

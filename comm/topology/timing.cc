@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::topology {
 namespace {

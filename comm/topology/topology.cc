@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "base/error.h"
 #include "comm/topology/families.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::topology {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "kernels/base/names.h"
+#include "base/names.h"
 
 namespace skewbench::topology {
 

@@ -11,13 +11,13 @@
 #include <optional>
 #include <sstream>
 
+#include "base/error.h"
+#include "base/version.h"
 #include "comm/topology/comm_trace.h"
 #include "comm/topology/families.h"
 #include "comm/topology/network.h"
 #include "comm/topology/plan_table.h"
 #include "comm/topology/topology.h"
-#include "kernels/base/error.h"
-#include "kernels/base/version.h"
 
 namespace {
 

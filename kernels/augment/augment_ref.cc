@@ -1,6 +1,6 @@
 #include "kernels/augment/augment.h"
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::augment {
 

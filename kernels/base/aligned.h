@@ -6,7 +6,7 @@
 #include <new>
 #include <vector>
 
-#include "kernels/base/integers.h"
+#include "base/integers.h"
 
 namespace skewbench {
 

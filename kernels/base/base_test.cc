@@ -7,12 +7,12 @@
 #include <limits>
 #include <numeric>
 
+#include "base/compare.h"
+#include "base/error.h"
+#include "base/names.h"
+#include "base/random.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/error.h"
 #include "kernels/base/layout.h"
-#include "kernels/base/names.h"
-#include "kernels/base/random.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::base_test {

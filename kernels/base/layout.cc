@@ -1,7 +1,7 @@
 #include "kernels/base/layout.h"
 
+#include "base/error.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/error.h"
 
 namespace skewbench {
 

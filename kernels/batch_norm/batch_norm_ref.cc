@@ -1,5 +1,5 @@
 // Reference batch normalisation with double accumulators. Two passes over x keep it accurate for large means.
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/batch_norm/batch_norm.h"
 
 #include <cmath>

@@ -1,5 +1,5 @@
 // Reference convolution with double accumulators. All other versions are tested against it.
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/conv2d/conv2d.h"
 
 #include <algorithm>

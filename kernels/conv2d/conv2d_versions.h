@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "kernels/base/integers.h"
+#include "base/integers.h"
 #include "kernels/conv2d/conv2d.h"
 #include "kernels/device/launch.h"
 #include "kernels/products/ordered_sums.h"

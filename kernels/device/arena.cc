@@ -6,8 +6,8 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/error.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/error.h"
 
 namespace skewbench {
 namespace {

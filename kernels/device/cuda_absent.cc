@@ -1,5 +1,5 @@
 // Fallback for device.h in programs that are linked without CUDA.
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/device/capabilities.h"
 #include "kernels/device/device.h"
 #include "kernels/device/ipc.h"

@@ -9,7 +9,7 @@
 #include <mutex>
 #include <optional>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/device/capabilities.h"
 #include "kernels/device/counters.h"
 #include "kernels/device/cuda_check.h"

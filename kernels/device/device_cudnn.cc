@@ -3,7 +3,7 @@
 #include <limits>
 #include <map>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/device/cuda_check.h"
 
 namespace skewbench::device {

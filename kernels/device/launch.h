@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <initializer_list>
 
-#include "kernels/base/integers.h"
+#include "base/integers.h"
 
 struct CUstream_st;
 

@@ -3,9 +3,9 @@
 #include <cstring>
 #include <new>
 
+#include "base/error.h"
+#include "base/host_memory.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/error.h"
-#include "kernels/base/host_memory.h"
 #include "kernels/device/arena.h"
 #include "kernels/device/device.h"
 #include "kernels/device/queue.h"

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <limits>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
+#include "base/error.h"
+#include "base/names.h"
 
 namespace skewbench {
 

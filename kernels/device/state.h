@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "kernels/base/error.h"
-#include "kernels/base/host_memory.h"
+#include "base/error.h"
+#include "base/host_memory.h"
 #include "kernels/device/memory.h"
 
 namespace skewbench {

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "kernels/base/philox.h"
+#include "base/philox.h"
 #include "kernels/device/versions.h"
 
 namespace skewbench::elementwise {

@@ -8,8 +8,8 @@
 #include <limits>
 #include <vector>
 
-#include "kernels/base/compare.h"
-#include "kernels/base/random.h"
+#include "base/compare.h"
+#include "base/random.h"
 
 namespace skewbench::elementwise::elementwise_test {
 

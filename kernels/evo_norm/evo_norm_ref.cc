@@ -1,6 +1,6 @@
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/evo_norm/evo_norm.h"
 
 namespace skewbench::evo_norm {

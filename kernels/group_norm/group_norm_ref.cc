@@ -1,6 +1,6 @@
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/group_norm/group_norm.h"
 
 namespace skewbench::group_norm {

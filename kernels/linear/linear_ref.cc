@@ -1,5 +1,5 @@
 // The fully connected layer in plain loops with double accumulators.
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/linear/linear.h"
 
 namespace skewbench::linear {

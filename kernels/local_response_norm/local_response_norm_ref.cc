@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/local_response_norm/local_response_norm.h"
 
 namespace skewbench::local_response_norm {

@@ -8,8 +8,8 @@
 #include <emmintrin.h>
 #endif
 
+#include "base/error.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/error.h"
 #include "kernels/base/lanes.h"
 #include "kernels/base/prefetch.h"
 #include "kernels/mix/mix.h"

@@ -1,6 +1,6 @@
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/mix/mix.h"
 
 namespace skewbench::mix {

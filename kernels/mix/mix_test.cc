@@ -8,9 +8,9 @@
 #include <limits>
 #include <vector>
 
-#include "kernels/base/compare.h"
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/compare.h"
+#include "base/error.h"
+#include "base/random.h"
 
 namespace skewbench::mix::mix_test {
 

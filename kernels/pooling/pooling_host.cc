@@ -1,7 +1,7 @@
 // Pooling on the CPU, vectorised over the contiguous NHWC channels.
 // Ties and NaN are resolved per lane as in the reference.
 // Both directions gather, so each output or dx is completed in registers and stored once, without prior zeroing.
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/base/lanes.h"
 #include "kernels/pooling/pooling.h"
 

@@ -1,5 +1,5 @@
 // Pooling in plain loops with double accumulators.
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/pooling/pooling.h"
 
 #include <algorithm>

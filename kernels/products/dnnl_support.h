@@ -4,7 +4,7 @@
 // Only *_host.cc files include this, so that operation headers do not need oneDNN.
 #pragma once
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 #include <dnnl.hpp>
 

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "kernels/base/integers.h"
+#include "base/integers.h"
 #include "kernels/device/counters.h"
 
 namespace skewbench::gemm {

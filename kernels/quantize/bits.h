@@ -25,7 +25,7 @@
 #include <cmath>
 #include <cstdint>
 
-#include "kernels/base/philox.h"
+#include "base/philox.h"
 
 namespace skewbench::quantize {
 

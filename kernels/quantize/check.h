@@ -1,8 +1,8 @@
 // Argument checks shared by the .cc files in this folder.
 #pragma once
 
-#include "kernels/base/error.h"
-#include "kernels/base/philox.h"
+#include "base/error.h"
+#include "base/philox.h"
 
 namespace skewbench::quantize {
 

@@ -5,7 +5,7 @@
 #include <cstring>
 #include <type_traits>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/base/prefetch.h"
 #include "kernels/quantize/low_precision.h"
 

@@ -5,7 +5,7 @@
 // and out[0] belongs to coordinate `begin`. It throws unless 0 <= begin < end <= n and `begin` is a multiple of kGroup.
 #pragma once
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/quantize/qsgd.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"

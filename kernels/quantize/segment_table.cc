@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::quantize {

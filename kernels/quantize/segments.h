@@ -9,7 +9,7 @@
 // at the cost of at most one idle tile per tensor. find_tile() in bits.cuh inverts this numbering.
 #pragma once
 
-#include "kernels/base/integers.h"
+#include "base/integers.h"
 
 namespace skewbench::quantize {
 

@@ -27,7 +27,7 @@
 // Values are only copied, so NaN, infinity and denormals arrive unchanged. T is float, or double on the host.
 #pragma once
 
-#include "kernels/base/philox.h"
+#include "base/philox.h"
 #include "kernels/quantize/operation.h"
 
 namespace skewbench::quantize {

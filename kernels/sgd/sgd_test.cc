@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "kernels/base/compare.h"
+#include "base/compare.h"
+#include "base/random.h"
 #include "kernels/base/layout.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::sgd::sgd_test {
 

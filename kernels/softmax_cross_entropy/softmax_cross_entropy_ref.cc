@@ -1,6 +1,6 @@
 #include <cmath>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/softmax_cross_entropy/softmax_cross_entropy.h"
 
 namespace skewbench::softmax_cross_entropy {

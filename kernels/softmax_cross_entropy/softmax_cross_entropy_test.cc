@@ -8,9 +8,9 @@
 #include <limits>
 #include <vector>
 
-#include "kernels/base/compare.h"
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/compare.h"
+#include "base/error.h"
+#include "base/random.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::softmax_cross_entropy::softmax_cross_entropy_test {

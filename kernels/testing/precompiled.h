@@ -2,5 +2,5 @@
 // Each test still includes what it uses.
 #include <gtest/gtest.h>
 
-#include "kernels/base/precompiled.h"
+#include "base/precompiled.h"
 #include "kernels/testing/test_arrays.h"

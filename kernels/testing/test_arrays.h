@@ -2,10 +2,10 @@
 // and gradient checks by central differences.
 #pragma once
 
+#include "base/compare.h"
+#include "base/error.h"
+#include "base/random.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

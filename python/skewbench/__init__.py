@@ -18,7 +18,7 @@ def _read_version() -> str:
     """Returns the version from the header that the compiled programs take it from."""
     from skewbench.paths import ROOT
 
-    header = (ROOT / "kernels/base/version.h").read_text(encoding="utf-8")
+    header = (ROOT / "base/version.h").read_text(encoding="utf-8")
     return header.partition('kVersion = "')[2].partition('"')[0]
 
 

@@ -1,6 +1,6 @@
 """Writes files that appear complete or not at all, even on a full disk or beside another command.
 
-kernels/base/partial_file.h does the same in C++.
+base/partial_file.h does the same in C++.
 """
 
 from __future__ import annotations

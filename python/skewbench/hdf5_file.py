@@ -1,6 +1,6 @@
 """Opens HDF5 files, also on shared file systems that have no locks, and writes them with checksums.
 
-It follows kernels/base/hdf5_handles.h.
+It follows base/hdf5_handles.h.
 """
 
 from __future__ import annotations

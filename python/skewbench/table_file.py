@@ -1,6 +1,6 @@
 """Reads tables as people and spreadsheets save them.
 
-docs/convert.md lists the forms, and kernels/base/table_file.h reads the same ones.
+docs/convert.md lists the forms, and base/table_file.h reads the same ones.
 """
 
 from __future__ import annotations

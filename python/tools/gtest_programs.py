@@ -8,7 +8,7 @@ from pathlib import Path
 
 from skewbench.paths import BUILD, ROOT
 
-FOLDERS = ("kernels", "comm", "partitions", "bench")
+FOLDERS = ("base", "kernels", "comm", "partitions", "bench")
 THREAD_ORDERS = ("forward", "reversed", "random:1")  # within a block, for CUDA kernels that run on the CPU
 
 

@@ -10,7 +10,8 @@ from fnmatch import fnmatch
 
 # A C++ file may include its own folder and what is listed for it, transitively. The first matching pattern applies.
 INCLUDES = {
-    "kernels/base": [],
+    "base": [],
+    "kernels/base": ["base"],
     "kernels/device": ["kernels/base"],
     "kernels/products": ["kernels/device"],
     "kernels/testing": ["kernels/products"],
@@ -34,7 +35,7 @@ INCLUDES = {
     "bench/train/testing": ["bench/train/run", "bench/train/train_main.cc"],
     "bench": ["kernels", "comm", "partitions", "mpi.h"],
 }
-CPP_FOLDERS = ("kernels", "comm", "partitions", "bench")
+CPP_FOLDERS = ("base", "kernels", "comm", "partitions", "bench")
 INCLUDE = re.compile(r'\s*#\s*include\s*(?P<quote>["<])(?P<header>[^">]+)[">]')
 
 # The package from top to bottom. A module may import its own group and all lower rows. Tests import anything.

@@ -15,7 +15,7 @@ from skewbench.launch import repository
 from skewbench.paths import BUILD, ROOT
 from tools import layers
 
-TOP_FOLDERS = ("kernels", "comm", "bench", "partitions", "jobs", "results", "analysis", "python", "docs")
+TOP_FOLDERS = ("base", "kernels", "comm", "bench", "partitions", "jobs", "results", "analysis", "python", "docs")
 TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
 CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
 MAX_COLUMNS = 120

@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "base/names.h"
+#include "base/parameters.h"
 #include "bench/train/step/step_halves.h"
-#include "kernels/base/names.h"
-#include "kernels/base/parameters.h"
 
 namespace skewbench::train {
 

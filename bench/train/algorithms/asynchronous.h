@@ -16,8 +16,8 @@
 #include <cmath>
 #include <queue>
 
+#include "base/random.h"
 #include "bench/train/algorithms/algorithm.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train {
 

@@ -19,11 +19,11 @@
 // Importance sampling would bias them, so it requires a model without running statistics.
 #include <numeric>
 
+#include "base/random.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/parameter_server.h"
 #include "bench/train/algorithms/sample_messages.h"
 #include "comm/all_reduce/all_reduce.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train {
 

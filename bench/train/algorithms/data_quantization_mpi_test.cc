@@ -5,9 +5,9 @@
 
 #include <cmath>
 
+#include "base/random.h"
 #include "bench/train/testing/short_run.h"
 #include "comm/exchange/testing/mpi_test_main.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train::data_quantization_mpi_test {
 

@@ -6,8 +6,8 @@
 #include <set>
 #include <vector>
 
+#include "base/random.h"
 #include "bench/train/settings/absence.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train {
 

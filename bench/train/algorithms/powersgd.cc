@@ -14,9 +14,9 @@
 // - It sends the whole tensors in a third all-reduce.
 // - Up to rank 2, a zero column gives it NaN, or with an epsilon stays zero permanently. Here a zero or dependent
 //   column of P becomes zero, and one of Q starts again from its random values.
+#include "base/random.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "comm/all_reduce/all_reduce.h"
-#include "kernels/base/random.h"
 #include "kernels/low_rank/low_rank.h"
 #include "kernels/quantize/segment_table.h"
 

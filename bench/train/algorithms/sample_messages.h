@@ -19,9 +19,9 @@
 #include <span>
 #include <vector>
 
+#include "base/error.h"
 #include "bench/train/step/task.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/error.h"
 #include "partitions/dataset.h"
 
 namespace skewbench::train {

@@ -13,11 +13,11 @@
 #include <optional>
 #include <vector>
 
+#include "base/random.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/algorithms/averaging.h"
 #include "bench/train/algorithms/sample_messages.h"
 #include "bench/train/algorithms/sparse_updates.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train {
 

@@ -18,8 +18,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/random.h"
 #include "bench/train/algorithms/algorithm.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train {
 

@@ -7,10 +7,10 @@
 #include <span>
 #include <sstream>
 
+#include "base/compare.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
 #include "bench/train/settings/python_file.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::train {
 namespace {

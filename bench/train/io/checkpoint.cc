@@ -9,11 +9,11 @@
 #include <fstream>
 #include <numeric>
 
+#include "base/partial_file.h"
 #include "bench/train/io/checkpoint_file.h"
 #include "bench/train/io/result_formats.h"
 #include "bench/train/io/result_lock.h"
 #include "bench/train/io/user_sources.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 namespace {

@@ -10,12 +10,12 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/compare.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/testing/short_run.h"
 #include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/mpi_test_main.h"
-#include "kernels/base/compare.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::train::checkpoint_mpi_test {

@@ -12,7 +12,7 @@
 #include <numeric>
 #include <sstream>
 
-#include "kernels/base/names.h"
+#include "base/names.h"
 
 namespace skewbench::train {
 

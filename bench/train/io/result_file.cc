@@ -8,10 +8,10 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/error.h"
+#include "base/liveness.h"
+#include "base/partial_file.h"
 #include "bench/train/io/result_formats.h"
-#include "kernels/base/error.h"
-#include "kernels/base/liveness.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 namespace {

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/partial_file.h"
 #include "bench/train/io/result_lock.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 

@@ -9,9 +9,9 @@
 #include <numeric>
 #include <thread>
 
+#include "base/partial_file.h"
+#include "base/random.h"
 #include "bench/train/testing/result_cases.h"
-#include "kernels/base/partial_file.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train::result_file_test {
 

@@ -2,8 +2,8 @@
 #include <functional>
 #include <numeric>
 
+#include "base/hdf5_handles.h"
 #include "bench/train/io/result_formats.h"
-#include "kernels/base/hdf5_handles.h"
 
 namespace skewbench::train::result_formats {
 namespace {

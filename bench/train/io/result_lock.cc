@@ -12,10 +12,10 @@
 #include <cstring>
 #include <fstream>
 
+#include "base/error.h"
+#include "base/liveness.h"
+#include "base/partial_file.h"
 #include "bench/train/io/result_formats.h"
-#include "kernels/base/error.h"
-#include "kernels/base/liveness.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 namespace {

@@ -9,9 +9,9 @@
 #include <chrono>
 #include <thread>
 
+#include "base/liveness.h"
+#include "base/partial_file.h"
 #include "bench/train/testing/result_cases.h"
-#include "kernels/base/liveness.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::train::result_lock_test {
 

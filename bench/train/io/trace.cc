@@ -10,8 +10,8 @@
 #include <fstream>
 #include <limits>
 
+#include "base/partial_file.h"
 #include "bench/harness/results.h"
-#include "kernels/base/partial_file.h"
 
 namespace skewbench::train {
 namespace {

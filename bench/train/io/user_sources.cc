@@ -8,8 +8,8 @@
 #include <set>
 #include <sstream>
 
+#include "base/error.h"
 #include "bench/train/tasks/python_process.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::train {
 namespace {

@@ -4,8 +4,8 @@
 #include <cmath>
 #include <span>
 
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/random.h"
 
 namespace skewbench::train {
 

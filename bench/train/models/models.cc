@@ -1,6 +1,6 @@
 #include "bench/train/models/models.h"
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::train {
 

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "base/names.h"
 #include "bench/train/models/network.h"
-#include "kernels/base/names.h"
 
 namespace skewbench::train {
 

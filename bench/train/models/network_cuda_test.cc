@@ -5,8 +5,8 @@
 
 #include <limits>
 
+#include "base/compare.h"
 #include "bench/train/testing/network_cases.h"
-#include "kernels/base/compare.h"
 #include "kernels/device/queue.h"
 #include "kernels/testing/device_arrays.h"
 

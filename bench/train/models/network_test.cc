@@ -8,11 +8,11 @@
 #include <string>
 #include <vector>
 
+#include "base/compare.h"
+#include "base/error.h"
+#include "base/random.h"
 #include "bench/train/testing/network_cases.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
 #include "kernels/sgd/sgd.h"
 #include "kernels/testing/test_arrays.h"
 

@@ -1,8 +1,8 @@
 // The normalisation layers, and the table of the norms that `--norm` accepts.
 #include <algorithm>
 
+#include "base/names.h"
 #include "bench/train/models/layers.h"
-#include "kernels/base/names.h"
 #include "kernels/batch_norm/batch_norm.h"
 #include "kernels/batch_norm/batch_renorm.h"
 #include "kernels/evo_norm/evo_norm.h"

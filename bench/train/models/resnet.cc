@@ -16,8 +16,8 @@
 #include <cmath>
 #include <initializer_list>
 
+#include "base/error.h"
 #include "bench/train/models/models.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::train {
 namespace {

@@ -8,8 +8,8 @@
 //   - Weights use Caffe's Xavier initialisation, uniform in +-sqrt(3 / inputs), and have twice the weight decay.
 #include <string>
 
+#include "base/error.h"
 #include "bench/train/models/models.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::train {
 namespace {

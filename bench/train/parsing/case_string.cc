@@ -9,8 +9,8 @@
 #include <filesystem>
 #include <set>
 
+#include "base/error.h"
 #include "bench/train/parsing/normal_form.h"
-#include "kernels/base/error.h"
 
 namespace skewbench::train {
 

@@ -6,13 +6,13 @@
 #include <filesystem>
 #include <limits>
 
+#include "base/error.h"
+#include "base/names.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "comm/codec/codec.h"
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
 #include "partitions/dataset_name.h"
 
 namespace skewbench::train {

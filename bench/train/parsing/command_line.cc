@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <iostream>
 
+#include "base/version.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/io/build_hash.h"
 #include "bench/train/models/models.h"
@@ -13,7 +14,6 @@
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
-#include "kernels/base/version.h"
 #include "partitions/dataset_name.h"
 
 namespace skewbench::train {

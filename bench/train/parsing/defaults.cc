@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <optional>
 
+#include "base/error.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/architecture.h"
 #include "bench/train/parsing/normal_form.h"
 #include "comm/topology/network.h"
 #include "comm/topology/topology.h"
-#include "kernels/base/error.h"
 #include "partitions/partition.h"
 #include "partitions/value_name.h"
 

@@ -3,6 +3,7 @@
 #include <cmath>
 #include <filesystem>
 
+#include "base/names.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
 #include "bench/train/settings/learning_rate.h"
@@ -11,7 +12,6 @@
 #include "bench/train/tasks/quadratics.h"
 #include "comm/topology/families.h"
 #include "comm/topology/network.h"
-#include "kernels/base/names.h"
 #include "partitions/dataset_name.h"
 #include "partitions/value_name.h"
 

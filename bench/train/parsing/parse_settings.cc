@@ -2,14 +2,14 @@
 #include <algorithm>
 #include <sstream>
 
+#include "base/error.h"
+#include "base/names.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/architecture.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/checks.h"
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/parsing/parse_settings.h"
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
 
 namespace skewbench::train {
 namespace {

@@ -7,9 +7,9 @@
 #include <limits>
 #include <numeric>
 
+#include "base/random.h"
 #include "bench/train/step/collective_error.h"
 #include "comm/gossip/gossip.h"
-#include "kernels/base/random.h"
 #include "partitions/partition.h"
 #include "partitions/sampler.h"
 

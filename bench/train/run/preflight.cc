@@ -12,13 +12,13 @@
 #include <set>
 #include <span>
 
+#include "base/compare.h"
+#include "base/names.h"
+#include "base/partial_file.h"
 #include "bench/harness/environment.h"
 #include "bench/train/io/build_hash.h"
 #include "bench/train/io/checkpoint.h"
 #include "comm/exchange/reordering.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/names.h"
-#include "kernels/base/partial_file.h"
 #include "kernels/device/ipc.h"
 
 namespace skewbench::train {

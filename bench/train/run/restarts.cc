@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "base/partial_file.h"
 #include "bench/train/step/collective_error.h"
-#include "kernels/base/partial_file.h"
 #include "kernels/products/dnnl_version.h"
 
 namespace skewbench::train {

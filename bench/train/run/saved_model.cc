@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/hdf5_handles.h"
 #include "bench/train/tasks/python_task.h"
 #include "bench/train/tasks/pytorch_order.h"
-#include "kernels/base/hdf5_handles.h"
 
 namespace skewbench::train {
 namespace {

@@ -4,10 +4,10 @@
 #include <cmath>
 #include <limits>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
-#include "kernels/base/random.h"
-#include "kernels/base/table_file.h"
+#include "base/error.h"
+#include "base/names.h"
+#include "base/random.h"
+#include "base/table_file.h"
 
 namespace skewbench::train {
 namespace {

@@ -4,9 +4,9 @@
 #include <cstdint>
 #include <optional>
 
+#include "base/parameters.h"
 #include "bench/train/settings/absence.h"
 #include "comm/codec/codecs.h"
-#include "kernels/base/parameters.h"
 
 namespace skewbench::train {
 

@@ -6,8 +6,8 @@
 #include <sstream>
 #include <utility>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
+#include "base/error.h"
+#include "base/names.h"
 
 namespace skewbench::train {
 namespace {

@@ -1,7 +1,7 @@
 #include "bench/train/settings/options.h"
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
+#include "base/error.h"
+#include "base/names.h"
 
 namespace skewbench::train {
 

@@ -4,8 +4,8 @@
 #include <charconv>
 #include <map>
 
+#include "base/error.h"
 #include "bench/train/settings/options.h"
-#include "kernels/base/error.h"
 #include "partitions/value_name.h"
 
 namespace skewbench::train {

@@ -1,6 +1,6 @@
 #include "bench/train/settings/settings.h"
 
-#include "kernels/base/names.h"
+#include "base/names.h"
 #include "partitions/feature_skew.h"
 
 namespace skewbench::train {

@@ -1,7 +1,7 @@
 // Errors raised on all ranks. They allow a clean shutdown, whereas an error on one rank aborts the others.
 #pragma once
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::train {
 

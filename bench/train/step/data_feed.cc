@@ -2,9 +2,9 @@
 
 #include <numeric>
 
+#include "base/error.h"
+#include "base/names.h"
 #include "kernels/augment/augment.h"
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
 
 namespace skewbench::train {
 

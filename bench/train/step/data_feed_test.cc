@@ -8,7 +8,7 @@
 #include <deque>
 #include <map>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::train::data_feed_test {
 

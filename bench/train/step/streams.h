@@ -7,14 +7,14 @@
 
 #include <string>
 
+#include "base/spread_values.h"
 #include "comm/exchange/simulated_clock.h"
-#include "kernels/base/spread_values.h"
 #include "kernels/device/state.h"
 
 namespace skewbench::train {
 
 /// Parses the samples per second of each worker. `text` is a value, a list,
-/// a distribution (kernels/base/spread_values.h), or one of the ScaDLES paper's uniform38, uniform300,
+/// a distribution (base/spread_values.h), or one of the ScaDLES paper's uniform38, uniform300,
 /// normal64 and normal256, named after their means. Rates are limited to ScaDLES's batch sizes, 8 to 1024:
 /// explicit values outside are rejected, and random ones are clamped.
 SpreadValues parse_stream(const std::string& text, int workers, uint64_t seed);

@@ -6,8 +6,8 @@
 #include <numeric>
 #include <span>
 
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/random.h"
 
 namespace skewbench::train {
 namespace {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/error.h"
 #include "bench/train/models/models.h"
 #include "bench/train/models/network.h"
 #include "bench/train/settings/settings.h"
@@ -13,7 +14,6 @@
 #include "bench/train/tasks/pytorch_order.h"
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/error.h"
 #include "partitions/data_warnings.h"
 #include "partitions/dataset_name.h"
 #include "partitions/feature_skew.h"

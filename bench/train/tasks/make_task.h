@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "base/names.h"
 #include "bench/train/step/task.h"
 #include "bench/train/tasks/seen_samples.h"
-#include "kernels/base/names.h"
 #include "partitions/dataset.h"
 #include "partitions/partition.h"
 

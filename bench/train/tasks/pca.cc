@@ -3,8 +3,8 @@
 #include <cmath>
 #include <numeric>
 
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/random.h"
 
 namespace skewbench::train {
 

@@ -10,8 +10,8 @@
 
 #include <vector>
 
+#include "base/parameters.h"
 #include "bench/train/step/task.h"
-#include "kernels/base/parameters.h"
 #include "partitions/dataset.h"
 
 namespace skewbench::train {

@@ -13,7 +13,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::train {
 namespace {

@@ -13,9 +13,9 @@
 #include <span>
 #include <utility>
 
-#include "kernels/base/error.h"
-#include "kernels/base/hdf5_handles.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/hdf5_handles.h"
+#include "base/random.h"
 
 namespace skewbench::train {
 namespace {

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "base/parameters.h"
 #include "bench/train/step/task.h"
-#include "kernels/base/parameters.h"
 #include "partitions/dataset.h"
 
 namespace skewbench::train {

@@ -10,7 +10,7 @@
 #include <limits>
 #include <map>
 
-#include "kernels/base/hdf5_handles.h"
+#include "base/hdf5_handles.h"
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 

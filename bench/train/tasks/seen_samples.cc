@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <iterator>
 
+#include "base/hdf5_handles.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/python_task.h"
-#include "kernels/base/hdf5_handles.h"
 #include "partitions/sample_fingerprints.h"
 
 namespace skewbench::train {

@@ -4,8 +4,8 @@
 #include <cmath>
 #include <set>
 
+#include "base/philox.h"
 #include "bench/train/testing/formula_world.h"
-#include "kernels/base/philox.h"
 
 namespace skewbench::train::formulas {
 

@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
+#include "base/random.h"
 #include "bench/train/settings/settings.h"
 #include "bench/train/step/context.h"
 #include "bench/train/tasks/quadratics.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train::formulas {
 

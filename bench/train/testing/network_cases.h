@@ -8,10 +8,10 @@
 
 #include <gtest/gtest.h>
 
+#include "base/error.h"
+#include "base/random.h"
 #include "bench/train/models/models.h"
 #include "kernels/base/aligned.h"
-#include "kernels/base/error.h"
-#include "kernels/base/random.h"
 
 namespace skewbench::train::network_cases {
 

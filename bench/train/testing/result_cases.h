@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/hdf5_handles.h"
 #include "bench/train/io/result_formats.h"
-#include "kernels/base/hdf5_handles.h"
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 

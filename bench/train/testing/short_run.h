@@ -10,12 +10,12 @@
 #include <string>
 #include <vector>
 
+#include "base/compare.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"
-#include "kernels/base/compare.h"
 
 namespace skewbench::train {
 

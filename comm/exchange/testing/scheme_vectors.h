@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "base/compare.h"
+#include "base/random.h"
 #include "comm/exchange/placement.h"
-#include "kernels/base/compare.h"
-#include "kernels/base/random.h"
 #include "kernels/device/memory.h"
 #include "kernels/device/state.h"
 

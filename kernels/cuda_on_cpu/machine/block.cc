@@ -7,7 +7,7 @@
 #include <cstring>
 #include <map>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/cuda_on_cpu/machine/report.h"
 
 namespace skewbench::cuda_on_cpu {

@@ -5,7 +5,7 @@
 #include <atomic>
 #include <bit>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/cuda_on_cpu/machine/block.h"
 #include "kernels/cuda_on_cpu/runtime/device_memory.h"
 

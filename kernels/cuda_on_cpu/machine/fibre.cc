@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::cuda_on_cpu {
 namespace {

@@ -30,7 +30,7 @@ def pid_space() -> str:
 def writer_may_live(running: Path, space: str, pid: int, started: str) -> bool:
     """Returns whether a process that had started by `started` (ISO 8601) may still write the file `running`.
 
-    The rule is that of kernels/base/liveness.h: in our own pid space the pid decides, elsewhere the file's age.
+    The rule is that of base/liveness.h: in our own pid space the pid decides, elsewhere the file's age.
     """
     if space and space == pid_space() and pid > 0:
         return _process_may_live(running, pid, started)

@@ -13,7 +13,7 @@ DROPOUT_PURPOSE = 21
 
 
 def philox(counter, seed):
-    """Returns the words [..., 4] of kernels/base/philox.h for a counter of four arrays."""
+    """Returns the words [..., 4] of base/philox.h for a counter of four arrays."""
     a, b, c, d = (word.astype(np.uint64) for word in np.broadcast_arrays(*counter))
     for i in range(10):
         low, high = (seed + i * 0x9E3779B9) % 2**32, ((seed >> 32) + i * 0xBB67AE85) % 2**32

@@ -21,7 +21,7 @@ FILE = Path(__file__).with_name("powersgd_fixture.py")
 TASK = types.SimpleNamespace(**runpy.run_path(str(FILE)))
 philox = runpy.run_path(str(FILE.with_name("networks_fixture.py")))["philox"]
 WORKERS, STEPS, SEED = TASK.CLASSES, 12, 5
-PURPOSE_CODEC = 7  # of kernels/base/philox.h
+PURPOSE_CODEC = 7  # of base/philox.h
 GROUPS = []  # kept alive: gloo aborts if a callback of the hook drops the last reference to its group
 
 

@@ -95,7 +95,7 @@ def test_changed_flags_trigger_a_rebuild(call):
 
 
 def test_set_up_notices_an_edit_with_an_old_timestamp(clone, call, python):
-    target, source = "build/obj/kernels/base/processor.o", clone / "kernels/base/processor.cc"
+    target, source = "build/obj/kernels/base/processor.o", clone / "base/processor.cc"
     call("make", target)
     source.write_bytes(source.read_bytes() + b"// edited\n")
     os.utime(source, (0, 0))

@@ -72,7 +72,7 @@ def test_mypy_notices_wrong_types_and_imports_in_every_part(tmp_path):
 @pytest.mark.parametrize(
     "path, header",
     [
-        ("kernels/conv2d/conv2d_host.cc", "kernels/base/error.h"),
+        ("kernels/conv2d/conv2d_host.cc", "base/error.h"),
         ("kernels/conv2d/conv2d_host.cc", "kernels/conv2d/conv2d.h"),
         ("comm/gossip/gossip.cc", "comm/exchange/exchange.h"),
         ("comm/gossip/gossip.cc", "comm/topology/topology.h"),  # through the exchange

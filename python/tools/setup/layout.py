@@ -15,7 +15,7 @@ SOURCES = (
     "bench/kernels/shapes",
     "python/examples",
     "jobs",
-    "kernels/base/version.h",
+    "base/version.h",
     "results/published",
     "results/stored",
     "results/summaries",

@@ -1,10 +1,10 @@
-#include "kernels/base/text_file.h"
+#include "base/text_file.h"
 
 #include <cerrno>
 #include <cstring>
 #include <fstream>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 // The C library's functions, as POSIX declares them. In a conda environment, <iconv.h> may be that of GNU libiconv,
 // which renames them and needs a further library.

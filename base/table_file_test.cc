@@ -1,9 +1,9 @@
 // Tests that the forms in which users save a table give the cells of the clean file, or an error with its line.
-#include "kernels/base/table_file.h"
+#include "base/table_file.h"
 
 #include <gtest/gtest.h>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 #include "kernels/testing/temporary_folder.h"
 
 namespace skewbench::table_file_test {

@@ -1,4 +1,4 @@
-#include "kernels/base/process_file.h"
+#include "base/process_file.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench {
 

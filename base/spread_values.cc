@@ -1,10 +1,10 @@
-#include "kernels/base/spread_values.h"
+#include "base/spread_values.h"
 
 #include <algorithm>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
-#include "kernels/base/random.h"
+#include "base/error.h"
+#include "base/names.h"
+#include "base/random.h"
 
 namespace skewbench {
 

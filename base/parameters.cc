@@ -1,4 +1,4 @@
-#include "kernels/base/parameters.h"
+#include "base/parameters.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <limits>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
+#include "base/error.h"
+#include "base/names.h"
 
 namespace skewbench {
 

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench::hdf5 {
 

@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "kernels/base/integers.h"
+#include "base/integers.h"
 
 namespace skewbench {
 

@@ -1,4 +1,4 @@
-#include "kernels/base/partial_file.h"
+#include "base/partial_file.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,8 +11,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "kernels/base/error.h"
-#include "kernels/base/liveness.h"
+#include "base/error.h"
+#include "base/liveness.h"
 
 namespace skewbench {
 namespace {

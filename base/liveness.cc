@@ -1,4 +1,4 @@
-#include "kernels/base/liveness.h"
+#include "base/liveness.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "kernels/base/philox.h"
+#include "base/philox.h"
 
 namespace skewbench {
 

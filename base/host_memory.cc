@@ -1,4 +1,4 @@
-#include "kernels/base/host_memory.h"
+#include "base/host_memory.h"
 
 #include <fmt/format.h>
 #include <sys/resource.h>
@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "kernels/base/names.h"
+#include "base/names.h"
 
 namespace skewbench {
 namespace {

@@ -1,4 +1,4 @@
-#include "kernels/base/hdf5_handles.h"
+#include "base/hdf5_handles.h"
 
 #include <algorithm>
 #include <array>

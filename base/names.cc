@@ -1,4 +1,4 @@
-#include "kernels/base/names.h"
+#include "base/names.h"
 
 #include <fmt/ranges.h>
 
@@ -9,7 +9,7 @@
 #include <numeric>
 #include <sstream>
 
-#include "kernels/base/error.h"
+#include "base/error.h"
 
 namespace skewbench {
 

@@ -1,4 +1,4 @@
-#include "kernels/base/compare.h"
+#include "base/compare.h"
 
 #include <fmt/format.h>
 

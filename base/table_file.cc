@@ -1,13 +1,13 @@
-#include "kernels/base/table_file.h"
+#include "base/table_file.h"
 
 #include <fmt/ranges.h>
 
 #include <algorithm>
 #include <optional>
 
-#include "kernels/base/error.h"
-#include "kernels/base/names.h"
-#include "kernels/base/text_file.h"
+#include "base/error.h"
+#include "base/names.h"
+#include "base/text_file.h"
 
 namespace skewbench {
 namespace {

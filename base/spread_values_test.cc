@@ -1,4 +1,4 @@
-#include "kernels/base/spread_values.h"
+#include "base/spread_values.h"
 
 #include <gtest/gtest.h>
 

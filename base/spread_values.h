@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "kernels/base/philox.h"
+#include "base/philox.h"
 
 namespace skewbench {
 

@@ -1,4 +1,4 @@
-#include "kernels/base/parameters.h"
+#include "base/parameters.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "kernels/base/random.h"
+#include "base/random.h"
 
 #include <cmath>
 #include <numbers>
