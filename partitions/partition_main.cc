@@ -11,14 +11,14 @@
 #include "base/error.h"
 #include "base/partial_file.h"
 #include "base/version.h"
-#include "partitions/data_warnings.h"
-#include "partitions/dataset.h"
-#include "partitions/dataset_name.h"
+#include "partitions/datasets/data_warnings.h"
+#include "partitions/datasets/dataset.h"
+#include "partitions/datasets/dataset_name.h"
+#include "partitions/datasets/value_name.h"
 #include "partitions/feature_skew.h"
 #include "partitions/histogram_view.h"
 #include "partitions/partition.h"
 #include "partitions/partition_file.h"
-#include "partitions/value_name.h"
 
 namespace {
 

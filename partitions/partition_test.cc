@@ -10,7 +10,7 @@
 #include "base/compare.h"
 #include "base/random.h"
 #include "kernels/testing/test_arrays.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::partitions::partition_test {
 

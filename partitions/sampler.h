@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::partitions {
 

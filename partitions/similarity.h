@@ -12,7 +12,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 #include "partitions/partition.h"
 
 namespace skewbench::partitions {

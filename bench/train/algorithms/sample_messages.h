@@ -22,7 +22,7 @@
 #include "base/error.h"
 #include "bench/train/step/task.h"
 #include "kernels/base/aligned.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::train {
 

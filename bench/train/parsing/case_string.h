@@ -1,7 +1,7 @@
 // A case string holds all options of a case, and `--case` reruns it:
 //   train:DATASET/MODEL/NORM/TOPOLOGY/nWORKERS/SKEW/ALGORITHM/seedSEED[/key=value ...]
 // All other non-default options follow as key=value, sorted by key.
-// Values contain no slashes, because files are identified by their content (partitions/value_name.h).
+// Values contain no slashes, because files are identified by their content (partitions/datasets/value_name.h).
 #pragma once
 
 #include <string>

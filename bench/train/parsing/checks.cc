@@ -13,7 +13,7 @@
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "comm/codec/codec.h"
-#include "partitions/dataset_name.h"
+#include "partitions/datasets/dataset_name.h"
 
 namespace skewbench::train {
 namespace {

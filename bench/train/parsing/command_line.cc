@@ -14,7 +14,7 @@
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
-#include "partitions/dataset_name.h"
+#include "partitions/datasets/dataset_name.h"
 
 namespace skewbench::train {
 namespace {

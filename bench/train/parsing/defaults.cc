@@ -9,8 +9,8 @@
 #include "bench/train/parsing/normal_form.h"
 #include "comm/topology/network.h"
 #include "comm/topology/topology.h"
+#include "partitions/datasets/value_name.h"
 #include "partitions/partition.h"
-#include "partitions/value_name.h"
 
 namespace skewbench::train {
 namespace {

@@ -12,8 +12,8 @@
 #include "bench/train/tasks/quadratics.h"
 #include "comm/topology/families.h"
 #include "comm/topology/network.h"
-#include "partitions/dataset_name.h"
-#include "partitions/value_name.h"
+#include "partitions/datasets/dataset_name.h"
+#include "partitions/datasets/value_name.h"
 
 namespace skewbench::train {
 namespace {

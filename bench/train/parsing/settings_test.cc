@@ -8,7 +8,7 @@
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/settings/learning_rate.h"
 #include "kernels/testing/test_arrays.h"
-#include "partitions/value_name.h"
+#include "partitions/datasets/value_name.h"
 
 namespace skewbench::train::settings_test {
 

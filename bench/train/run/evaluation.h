@@ -8,7 +8,7 @@
 #include "bench/train/step/context.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "kernels/base/aligned.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::train {
 

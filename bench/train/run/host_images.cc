@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "bench/train/tasks/make_task.h"
-#include "partitions/data_folder.h"
+#include "partitions/datasets/data_folder.h"
 
 namespace skewbench::train {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "bench/train/settings/settings.h"
 #include "comm/exchange/mpi_support.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::train {
 

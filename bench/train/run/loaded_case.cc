@@ -16,7 +16,7 @@
 #include "comm/exchange/reordering.h"
 #include "kernels/device/device.h"
 #include "kernels/products/dnnl_version.h"
-#include "partitions/data_warnings.h"
+#include "partitions/datasets/data_warnings.h"
 
 namespace skewbench::train {
 namespace {

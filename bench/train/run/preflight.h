@@ -8,7 +8,7 @@
 
 #include "bench/train/settings/settings.h"
 #include "comm/exchange/exchange.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::train {
 

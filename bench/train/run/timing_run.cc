@@ -5,7 +5,7 @@
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/python_task.h"
-#include "partitions/value_name.h"
+#include "partitions/datasets/value_name.h"
 
 namespace skewbench::train {
 namespace {

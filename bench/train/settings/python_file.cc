@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 #include "bench/train/settings/options.h"
-#include "partitions/value_name.h"
+#include "partitions/datasets/value_name.h"
 
 namespace skewbench::train {
 namespace {

@@ -10,7 +10,7 @@
 #include "bench/train/step/task.h"
 #include "kernels/base/aligned.h"
 #include "kernels/device/state.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 #include "partitions/feature_skew.h"
 #include "partitions/partition.h"
 #include "partitions/sampler.h"

@@ -13,7 +13,7 @@
 
 #include <cstdint>
 
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 #include "partitions/partition.h"
 
 namespace skewbench::train {

@@ -14,8 +14,8 @@
 #include "bench/train/tasks/pytorch_order.h"
 #include "bench/train/tasks/quadratics.h"
 #include "kernels/base/aligned.h"
-#include "partitions/data_warnings.h"
-#include "partitions/dataset_name.h"
+#include "partitions/datasets/data_warnings.h"
+#include "partitions/datasets/dataset_name.h"
 #include "partitions/feature_skew.h"
 #include "partitions/similarity.h"
 

@@ -9,7 +9,7 @@
 #include "base/names.h"
 #include "bench/train/step/task.h"
 #include "bench/train/tasks/seen_samples.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 #include "partitions/partition.h"
 
 namespace skewbench::train {

@@ -8,7 +8,7 @@
 #include "bench/train/step/task.h"
 #include "bench/train/tasks/python_process.h"
 #include "kernels/device/arena.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::train {
 

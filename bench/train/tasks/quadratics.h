@@ -11,7 +11,7 @@
 
 #include "base/parameters.h"
 #include "bench/train/step/task.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::train {
 

@@ -7,7 +7,7 @@
 #include "bench/train/settings/settings.h"
 #include "bench/train/tasks/make_task.h"
 #include "bench/train/tasks/python_task.h"
-#include "partitions/sample_fingerprints.h"
+#include "partitions/datasets/sample_fingerprints.h"
 
 namespace skewbench::train {
 namespace {

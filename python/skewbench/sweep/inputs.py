@@ -14,7 +14,7 @@ from skewbench.sweep import driver
 
 PYTHON_FILES = ("task", "model", "algorithm")  # the options that may name one
 DATA_FILES = ("dataset", "topology", "skew", "init", "network", "absence")  # the options that take file:PATH
-PUBLISHED_DATASETS = ("fashion_mnist", "cifar10", "cifar100")  # partitions/dataset_name.cc has their checksums
+PUBLISHED_DATASETS = ("fashion_mnist", "cifar10", "cifar100")  # partitions/datasets/dataset_name.cc has their checksums
 
 
 def driver_options(stated: dict) -> dict:

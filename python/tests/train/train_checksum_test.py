@@ -86,7 +86,7 @@ def test_an_unzipped_copy_of_the_published_files_has_no_checksum(tmp_path):
 def test_cifar100_is_recognised_by_the_sha1_that_fetch_checks(tmp_path, length):
     content = np.random.default_rng(1).bytes(length)
     for name, published in fetch.DATASETS["cifar100"].files.items():
-        assert f'"{name}", "{published}"' in (paths.ROOT / "partitions/dataset_name.cc").read_text()
+        assert f'"{name}", "{published}"' in (paths.ROOT / "partitions/datasets/dataset_name.cc").read_text()
         write_file(tmp_path / name, content)
     expected = zlib.crc32(2 * hashlib.sha1(content).hexdigest().encode())
     assert named("cifar100", tmp_path) == f"cifar100@{expected:08x}"

@@ -1,4 +1,4 @@
-#include "partitions/mapped_file.h"
+#include "partitions/datasets/mapped_file.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>

@@ -1,4 +1,4 @@
-#include "partitions/sha1.h"
+#include "partitions/datasets/sha1.h"
 
 #include <fmt/ranges.h>
 
@@ -6,7 +6,7 @@
 #include <array>
 #include <bit>
 
-#include "partitions/input_file.h"
+#include "partitions/datasets/input_file.h"
 
 namespace skewbench::partitions {
 namespace {

@@ -11,8 +11,8 @@
 
 #include "base/names.h"
 #include "kernels/base/aligned.h"
-#include "partitions/mapped_file.h"
-#include "partitions/shared_samples.h"
+#include "partitions/datasets/mapped_file.h"
+#include "partitions/datasets/shared_samples.h"
 
 namespace skewbench::partitions {
 

@@ -1,4 +1,4 @@
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 #include <gtest/gtest.h>
 #include <zlib.h>
@@ -10,7 +10,7 @@
 #include "base/compare.h"
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
-#include "partitions/loaders.h"
+#include "partitions/datasets/loaders.h"
 
 namespace skewbench::partitions::dataset_test {
 

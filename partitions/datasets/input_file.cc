@@ -1,4 +1,4 @@
-#include "partitions/input_file.h"
+#include "partitions/datasets/input_file.h"
 
 #include <algorithm>
 #include <filesystem>

@@ -1,4 +1,4 @@
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 #include <algorithm>
 #include <cmath>
@@ -7,9 +7,9 @@
 #include <numeric>
 
 #include "base/error.h"
-#include "partitions/loaders.h"
+#include "partitions/datasets/loaders.h"
+#include "partitions/datasets/sample_fingerprints.h"
 #include "partitions/partition.h"
-#include "partitions/sample_fingerprints.h"
 
 namespace skewbench::partitions {
 namespace {

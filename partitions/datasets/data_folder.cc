@@ -1,4 +1,4 @@
-#include "partitions/data_folder.h"
+#include "partitions/datasets/data_folder.h"
 
 #include <pwd.h>
 #include <unistd.h>

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "partitions/value_name.h"
+#include "partitions/datasets/value_name.h"
 
 namespace skewbench::partitions {
 

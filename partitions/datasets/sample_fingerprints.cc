@@ -1,4 +1,4 @@
-#include "partitions/sample_fingerprints.h"
+#include "partitions/datasets/sample_fingerprints.h"
 
 #include <algorithm>
 #include <cstring>

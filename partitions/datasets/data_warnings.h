@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::partitions {
 

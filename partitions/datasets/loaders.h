@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <string>
 
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::partitions {
 

@@ -1,9 +1,9 @@
 #include <filesystem>
 
 #include "base/error.h"
-#include "partitions/data_folder.h"
-#include "partitions/input_file.h"
-#include "partitions/loaders.h"
+#include "partitions/datasets/data_folder.h"
+#include "partitions/datasets/input_file.h"
+#include "partitions/datasets/loaders.h"
 
 namespace skewbench::partitions {
 namespace {

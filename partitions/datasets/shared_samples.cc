@@ -1,4 +1,4 @@
-#include "partitions/shared_samples.h"
+#include "partitions/datasets/shared_samples.h"
 
 #include <sys/mman.h>
 #include <sys/resource.h>

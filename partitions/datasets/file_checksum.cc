@@ -1,4 +1,4 @@
-#include "partitions/file_checksum.h"
+#include "partitions/datasets/file_checksum.h"
 
 #include <fmt/ranges.h>
 #include <sys/stat.h>
@@ -18,7 +18,7 @@
 
 #include "base/error.h"
 #include "base/hdf5_handles.h"
-#include "partitions/value_name.h"
+#include "partitions/datasets/value_name.h"
 
 namespace skewbench::partitions {
 namespace {

@@ -3,9 +3,9 @@
 
 #include "base/error.h"
 #include "base/text_file.h"
-#include "partitions/data_folder.h"
-#include "partitions/input_file.h"
-#include "partitions/loaders.h"
+#include "partitions/datasets/data_folder.h"
+#include "partitions/datasets/input_file.h"
+#include "partitions/datasets/loaders.h"
 
 namespace skewbench::partitions {
 namespace {

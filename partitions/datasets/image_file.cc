@@ -6,8 +6,8 @@
 
 #include "base/error.h"
 #include "base/hdf5_handles.h"
-#include "partitions/loaders.h"
-#include "partitions/value_name.h"
+#include "partitions/datasets/loaders.h"
+#include "partitions/datasets/value_name.h"
 
 namespace skewbench::partitions {
 namespace {

@@ -5,7 +5,7 @@
 #include "base/error.h"
 #include "base/host_memory.h"
 #include "base/random.h"
-#include "partitions/loaders.h"
+#include "partitions/datasets/loaders.h"
 
 namespace skewbench::partitions {
 namespace {

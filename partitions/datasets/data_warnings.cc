@@ -1,4 +1,4 @@
-#include "partitions/data_warnings.h"
+#include "partitions/datasets/data_warnings.h"
 
 #include <fmt/ranges.h>
 
@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "base/error.h"
-#include "partitions/sample_fingerprints.h"
+#include "partitions/datasets/sample_fingerprints.h"
 
 namespace skewbench::partitions {
 namespace {

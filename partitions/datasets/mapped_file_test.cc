@@ -1,4 +1,4 @@
-#include "partitions/mapped_file.h"
+#include "partitions/datasets/mapped_file.h"
 
 #include <gtest/gtest.h>
 

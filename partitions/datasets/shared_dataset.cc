@@ -5,7 +5,7 @@
 #include <type_traits>
 
 #include "base/error.h"
-#include "partitions/dataset.h"
+#include "partitions/datasets/dataset.h"
 
 namespace skewbench::partitions {
 namespace {

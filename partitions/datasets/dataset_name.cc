@@ -1,14 +1,14 @@
-#include "partitions/dataset_name.h"
+#include "partitions/datasets/dataset_name.h"
 
 #include <fstream>
 #include <map>
 #include <optional>
 
 #include "base/error.h"
-#include "partitions/data_folder.h"
-#include "partitions/input_file.h"
-#include "partitions/loaders.h"
-#include "partitions/sha1.h"
+#include "partitions/datasets/data_folder.h"
+#include "partitions/datasets/input_file.h"
+#include "partitions/datasets/loaders.h"
+#include "partitions/datasets/sha1.h"
 
 namespace skewbench::partitions {
 namespace {

@@ -1,4 +1,4 @@
-#include "partitions/value_name.h"
+#include "partitions/datasets/value_name.h"
 
 #include <algorithm>
 #include <charconv>
@@ -8,7 +8,7 @@
 
 #include "base/error.h"
 #include "base/names.h"
-#include "partitions/file_checksum.h"
+#include "partitions/datasets/file_checksum.h"
 
 namespace skewbench::partitions {
 namespace {
