@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "bench/step/clock.h"
+#include "bench/throughput/clock.h"
 #include "kernels/base/aligned.h"
 
 namespace skewbench::bench_kernels {

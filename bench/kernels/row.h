@@ -8,7 +8,7 @@
 #include "bench/harness/results.h"
 #include "bench/harness/sample_stats.h"
 #include "bench/kernels/benchmark.h"
-#include "bench/step/device_peaks.h"
+#include "bench/throughput/device_peaks.h"
 
 namespace skewbench::bench_kernels {
 

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "bench/kernels/operations.h"
-#include "bench/step/clock.h"
+#include "bench/throughput/clock.h"
 
 namespace skewbench::bench_kernels::runner_test {
 

@@ -4,7 +4,7 @@
 
 #include "bench/kernels/counting.h"
 #include "bench/kernels/peaks.h"
-#include "bench/step/clock.h"
+#include "bench/throughput/clock.h"
 
 namespace skewbench::bench_kernels {
 namespace {

@@ -34,7 +34,7 @@ PATTERNS = (
     "bench/train/models/published_networks_test",
     "bench/train/run/case_runner_mpi_test on 1 rank",
     "bench/train/run/train_bits_mpi_test *",
-    "bench/step/*",
+    "bench/throughput/*",
     "python/tests/launch/launch_signals_test.py",
     "python/tests/commands/rerun_test.py",
     "python/tests/sweep/sweep_test.py",

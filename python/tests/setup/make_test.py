@@ -46,7 +46,7 @@ def test_run_leaves_cuda_out_and_build_compiles_the_same_objects(call, plan):
 
 @pytest.mark.cuda
 def test_cuda_arch_follows_the_gpu_and_keeps_the_emulators_ptx(clone, call, path_with_gpu):
-    target, kept = "build/obj/bench/step/peaks_cuda.cu.o", clone / "build/cuda/bench/step/peaks_cuda"
+    target, kept = "build/obj/bench/throughput/peaks_cuda.cu.o", clone / "build/cuda/bench/throughput/peaks_cuda"
     make = ["make", "NVCC=nvcc", target]
     assert "CUDA_ARCH 61 is left out" in call(*make, PATH=path_with_gpu("8.9\n7.5\n6.1"))
     assert set(re.findall(r"'sm_(\d+)'", (kept / "ptxas.txt").read_text())) == {"75", "80", "89", "90"}

@@ -291,7 +291,7 @@ def test_a_program_that_needs_all_cores_runs_first_and_alone(tmp_path):
 
 def test_the_two_parts_share_the_tests_between_them(project):
     project.add("kernels/a_test")
-    project.add("bench/step/b_test", echo(OK("B.a"), OK("B.b"), RAN(2)))
+    project.add("bench/throughput/b_test", echo(OK("B.a"), OK("B.b"), RAN(2)))
     assert project.run("--part", "basic") == "1 passed, 0 failed, 0 skipped"
     assert "`make test-more`" in project.output.splitlines()[-2]
     assert project.run("--part", "more") == "2 passed, 0 failed, 0 skipped"

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "bench/step/speed.h"
+#include "bench/throughput/speed.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/models/models.h"
 #include "comm/exchange/testing/mpi_test_main.h"

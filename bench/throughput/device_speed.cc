@@ -6,10 +6,10 @@
 #include <deque>
 
 #include "bench/harness/sample_stats.h"
-#include "bench/step/clock.h"
-#include "bench/step/device_peaks.h"
-#include "bench/step/speed.h"
-#include "bench/step/verdict.h"
+#include "bench/throughput/clock.h"
+#include "bench/throughput/device_peaks.h"
+#include "bench/throughput/speed.h"
+#include "bench/throughput/verdict.h"
 #include "bench/train/models/network.h"
 #include "bench/train/run/trainer.h"
 #include "kernels/device/capabilities.h"

@@ -5,7 +5,7 @@
 // Mapping    256 threads per block, grids that fill every multiprocessor several times
 // Traffic    triad: 12 bytes per element in 16-byte accesses; the others write one number per thread
 // Numerics   the results are written only to keep the compiler from removing the work
-#include "bench/step/device_peaks.h"
+#include "bench/throughput/device_peaks.h"
 #include "kernels/device/cuda_check.h"
 #include "kernels/device/launch.h"
 

@@ -1,4 +1,4 @@
-#include "bench/step/speed.h"
+#include "bench/throughput/speed.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -11,8 +11,8 @@
 
 #include "base/random.h"
 #include "bench/harness/sample_stats.h"
-#include "bench/step/clock.h"
-#include "bench/step/verdict.h"
+#include "bench/throughput/clock.h"
+#include "bench/throughput/verdict.h"
 #include "bench/train/models/models.h"
 #include "bench/train/models/network.h"
 #include "kernels/base/aligned.h"

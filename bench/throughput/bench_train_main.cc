@@ -19,8 +19,8 @@
 
 #include "base/version.h"
 #include "bench/harness/environment.h"
-#include "bench/step/clock.h"
-#include "bench/step/speed.h"
+#include "bench/throughput/clock.h"
+#include "bench/throughput/speed.h"
 #include "bench/train/models/models.h"
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/parsing/parse_settings.h"

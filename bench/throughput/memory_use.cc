@@ -1,4 +1,4 @@
-#include "bench/step/speed.h"
+#include "bench/throughput/speed.h"
 
 #include <fmt/format.h>
 
@@ -6,7 +6,7 @@
 #include <fstream>
 #include <string>
 
-#include "bench/step/verdict.h"
+#include "bench/throughput/verdict.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"

@@ -1,5 +1,5 @@
 // Tests that the check before a timing detects wrong gradients and losses.
-#include "bench/step/verdict.h"
+#include "bench/throughput/verdict.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 #include <algorithm>
 
-#include "bench/step/device_peaks.h"
+#include "bench/throughput/device_peaks.h"
 #include "kernels/device/capabilities.h"
 #include "kernels/squared_distance/squared_distance.h"
 

@@ -1,4 +1,4 @@
-#include "bench/step/speed.h"
+#include "bench/throughput/speed.h"
 
 #include <fmt/format.h>
 
@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "bench/harness/sample_stats.h"
-#include "bench/step/clock.h"
-#include "bench/step/verdict.h"
+#include "bench/throughput/clock.h"
+#include "bench/throughput/verdict.h"
 #include "bench/train/models/network.h"
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/parsing/parse_settings.h"

@@ -1,10 +1,10 @@
-#include "bench/step/verdict.h"
+#include "bench/throughput/verdict.h"
 
 #include <fmt/format.h>
 
 #include <cmath>
 
-#include "bench/step/clock.h"
+#include "bench/throughput/clock.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/aligned.h"
 

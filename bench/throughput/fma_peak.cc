@@ -1,7 +1,7 @@
 // Measures the FMA peak in assembly, with the core's widest registers.
 // Compiled loops could report half of it: GCC prefers narrower registers on Intel cores with AVX-512,
 // and a build may target an older instruction set than oneDNN uses at run time.
-#include "bench/step/clock.h"
+#include "bench/throughput/clock.h"
 
 #ifdef __aarch64__
 #include <sys/auxv.h>

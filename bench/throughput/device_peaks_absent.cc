@@ -1,5 +1,5 @@
 #include "base/error.h"
-#include "bench/step/device_peaks.h"
+#include "bench/throughput/device_peaks.h"
 
 namespace skewbench::train {
 
