@@ -1,5 +1,5 @@
 # Builds, tests and installs skewbench. The command `skewbench` does everything else.
-# `make help` lists the targets, docs/install.md explains the variables, and jobs/setup/build.mk compiles and links.
+# `make help` lists the targets, docs/install.md explains the variables, and tools/setup/build.mk compiles and links.
 
 # Sites, modules and conda export such common names for their own ends, so only the command line sets them.
 OWN_VARIABLES := BUILD CHECK CUDA DATA DEPS ONLY OPTIONS PACKAGES PREFIX REVISION SANITIZE UNITY V WERROR
@@ -62,16 +62,16 @@ say = @printf '  %-8s %s\n'
 .SILENT:
 endif
 
-# The environment of the scripts in jobs/setup.
+# The environment of the scripts in tools/setup.
 TOOLCHAIN := $(foreach name,DEPS CXX MPICXX NVCC CUDNN_ROOT NCCL_ROOT,$(name)=$(call quote,$($(name))))
 
-include jobs/setup/build.mk
+include tools/setup/build.mk
 
-HEARTBEAT = jobs/setup/heartbeat.sh
+HEARTBEAT = tools/setup/heartbeat.sh
 
 # $(call set_up,PARTS): the recipe that installs what is missing. The target can do without PARTS.
 set_up = $(TOOLCHAIN) DATA=$(call quote,$(DATA)) OPTIONAL='$(1)' \
-  PYTHONPATH=$(call quote,$(PYTHONPATH)) $(HEARTBEAT) jobs/setup/install.sh $(BUILD)
+  PYTHONPATH=$(call quote,$(PYTHONPATH)) $(HEARTBEAT) tools/setup/install.sh $(BUILD)
 
 # Both counts respect a container's quota. Training uses physical cores only.
 ask_launch = $$(PYTHONPATH=python python3 -Bc 'import os; from skewbench.launch import launch; print($(1))' 2>/dev/null || nproc)
@@ -104,7 +104,7 @@ run: ## set up, build, train a first sweep, time communication
 	$(SKEWBENCH) sweep run jobs/sweeps/first.toml --jobs $(CORES) $(SET_DATA); code=$$?; \
 	echo; $(SKEWBENCH) bench comm --quick || code=$$?; \
 	echo; $(SKEWBENCH) report jobs/sweeps/first.toml && exit $$code
-	$(HEARTBEAT) $(PYTHON) python/tools/gpu/first_run.py $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
+	$(HEARTBEAT) $(PYTHON) tools/gpu/first_run.py $(if $(DATA),--data $(call quote,$(call absolute,$(DATA))))
 	printf '%s\n' '' 'Next, train a case of your own, or follow docs/tutorial.md:' \
 	  '  export PATH="$(if $(filter /%,$(BUILD)),,$$PWD/)$(BUILD)/bin:$$PATH"' \
 	  '  skewbench train --model mlp --topology ring --skew dirichlet:0.1'
@@ -142,7 +142,7 @@ test-gpu: ## run the CUDA tests on a GPU; writes results/bench/gpu/
 	$(call set_up,benchmark fashion_mnist tools)
 	$(CUDA_WORKS) || { echo 'test-gpu: without a working nvcc, there are no CUDA kernels to test' >&2; exit 1; }
 	+$(PARALLEL_MAKE) programs $(GPU_TEST_LINKS)
-	$(PYTHON) python/tools/gtest_programs.py
+	$(PYTHON) tools/gtest_programs.py
 	$(SKEWBENCH) bench gpu --phases train,comm,tests,sanitizer $(OPTIONS)
 
 ## Build and install
@@ -158,15 +158,15 @@ build: ## build all programs into build/bin, with CUDA if possible
 	+$(PARALLEL_MAKE) programs
 
 python: venv ## add PyTorch to the clone, for `skewbench train --task`
-	$(HEARTBEAT) $(PYTHON) python/tools/setup/python_setup.py
+	$(HEARTBEAT) $(PYTHON) tools/setup/python_setup.py
 	echo 'python: ready; $(BUILD)/bin/python has PyTorch and skewbench'
 
 INSTALL_TO = $(call quote,$(call absolute,$(DESTDIR))$(call absolute,$(PREFIX)))
 install: build ## install `skewbench` with pip into PREFIX=/usr/local
-	jobs/setup/install_programs.sh $(INSTALL_TO) $(BUILD)
+	tools/setup/install_programs.sh $(INSTALL_TO) $(BUILD)
 
 uninstall: ## remove it from PREFIX; both take DESTDIR
-	jobs/setup/install_programs.sh $(INSTALL_TO)
+	tools/setup/install_programs.sh $(INSTALL_TO)
 
 # The bundle runs on other processors. It has a build folder of its own, unless BUILD was compiled for the same ones.
 BUNDLE_MARCH = $(patsubst native,x86-64-v3,$(MARCH))
@@ -217,13 +217,13 @@ bit-identical: build
 	+$(if $(NVCC),$(PARALLEL_MAKE) $(ON_CPU)/bin/train)
 	$(HEARTBEAT) $(PYTHON) -m tools.bit_identical $(call quote,$(or $(REVISION),HEAD)) $(if $(NVCC),--cuda)
 
-# --- Steps of other targets, and of python/tools/setup/pip_build.py ---
+# --- Steps of other targets, and of tools/setup/pip_build.py ---
 .PHONY: programs tests venv tools ready-to-test try-pytorch bundle-setup missing in-parallel
 
 programs: $(PROGRAMS) $(SKEWBENCH)
 tests: $(TEST_LINKS)
 
-$(SKEWBENCH): jobs/setup/start.sh | $(BUILD)/stamps/sources
+$(SKEWBENCH): tools/setup/start.sh | $(BUILD)/stamps/sources
 	install -D $< $@
 
 venv:
@@ -236,7 +236,7 @@ ready-to-test: setup
 	+$(call build_tests)
 
 try-pytorch:
-	$(HEARTBEAT) $(PYTHON) python/tools/setup/python_setup.py || echo 'python: the tests of PyTorch tasks will be skipped'
+	$(HEARTBEAT) $(PYTHON) tools/setup/python_setup.py || echo 'python: the tests of PyTorch tasks will be skipped'
 
 bundle-setup:
 	$(call set_up,fashion_mnist tools)

@@ -1,6 +1,6 @@
 #include "bench/kernels/counting.h"
 
-#include "kernels/cuda_on_cpu/machine/counts.h"
+#include "tools/emulator/machine/counts.h"
 
 namespace skewbench::bench_kernels {
 namespace {

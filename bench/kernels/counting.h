@@ -1,4 +1,4 @@
-// Reads the counters of kernels/cuda_on_cpu. Programs linked with NVIDIA's runtime get no counts.
+// Reads the counters of tools/emulator. Programs linked with NVIDIA's runtime get no counts.
 #pragma once
 
 #include <functional>

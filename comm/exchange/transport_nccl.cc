@@ -130,7 +130,7 @@ bool has_nccl() { return true; }
 
 std::string why_no_nccl(const Communicator& communicator, Memory memory) {
   if (!memory.on_device()) return "NCCL needs vectors on a CUDA device";
-  int version = 0;  // stays 0 with the placeholder of python/tools/bundle/pack.py
+  int version = 0;  // stays 0 with the placeholder of tools/bundle/pack.py
   (void)ncclGetVersion(&version);
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &version, 1, MPI_INT, MPI_MIN, communicator.handle()));
   if (version == 0) return "NCCL is not installed";

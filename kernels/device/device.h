@@ -2,7 +2,7 @@
 // so the host compiler can build code that only passes device pointers around.
 //
 // Implemented in device_cuda.cc, which is built only with nvcc. The host must never dereference a device pointer. Under
-// kernels/cuda_on_cpu, doing so crashes.
+// tools/emulator, doing so crashes.
 #pragma once
 
 #include <cstddef>

@@ -23,7 +23,7 @@ namespace {
 std::string probe_cudnn() {
   if (const std::string reason = why_unusable(); !reason.empty()) return reason;
   if (properties().is_on_cpu) return "cuDNN cannot be emulated on the CPU";
-  if (cudnnGetVersion() == 0) return "cuDNN is not installed";  // the placeholder of python/tools/bundle/pack.py
+  if (cudnnGetVersion() == 0) return "cuDNN is not installed";  // the placeholder of tools/bundle/pack.py
   cudnnHandle_t handle = nullptr;
   const cudnnStatus_t status = cudnnCreate(&handle);
   if (status != CUDNN_STATUS_SUCCESS)

@@ -93,7 +93,7 @@ class VersionTest : public ::testing::TestWithParam<Version> {
   using suite = test_arrays::VersionTest<std::remove_cvref_t<decltype((versions)[0])>>; \
   INSTANTIATE_TEST_SUITE_P(Versions, suite, ::testing::ValuesIn(versions), test_arrays::version_name)
 
-/// An input that exactly fills its allocation, so that kernels/cuda_on_cpu and compute-sanitizer detect out-of-bounds
+/// An input that exactly fills its allocation, so that tools/emulator and compute-sanitizer detect out-of-bounds
 /// reads. Reads of a DeviceArray's guards go unnoticed.
 template <class T>
 class ExactInput {

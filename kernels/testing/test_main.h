@@ -1,4 +1,4 @@
-// main() for tests without MPI. jobs/setup/build.mk adds it to their program.
+// main() for tests without MPI. tools/setup/build.mk adds it to their program.
 #pragma once
 
 #include "kernels/testing/test_selection.h"

@@ -47,7 +47,7 @@ def require_current(program: Path) -> None:
     if not IN_CLONE or not program.exists() or not (build / "stamps").is_dir():
         return
     record = program.with_name(f".{program.name}.sources")
-    current = subprocess.run([ROOT / "jobs/setup/checksum_sources.sh"], stdout=subprocess.PIPE).stdout
+    current = subprocess.run([ROOT / "tools/setup/checksum_sources.sh"], stdout=subprocess.PIPE).stdout
     if not record.exists() or record.read_bytes() != current:
         raise Error(f"the sources have changed since {relative(program)} was built; {build_advice(build)} first")
 

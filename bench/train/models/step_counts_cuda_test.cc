@@ -1,13 +1,13 @@
 // Counts the stream operations and the memory traffic of a training step.
-// Only kernels/cuda_on_cpu can count, so a GPU skips these tests.
+// Only tools/emulator can count, so a GPU skips these tests.
 // environment: SKEWBENCH_CUDA_CHECKS=0
 #include <gtest/gtest.h>
 
 #include "bench/train/models/network.h"
 #include "bench/train/testing/network_cases.h"
-#include "kernels/cuda_on_cpu/machine/counts.h"
 #include "kernels/sgd/device_layout.h"
 #include "kernels/testing/device_arrays.h"
+#include "tools/emulator/machine/counts.h"
 
 namespace skewbench::train::step_counts_cuda_test {
 

@@ -6,9 +6,9 @@
 
 #include "bench/train/testing/short_run.h"
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
-#include "kernels/cuda_on_cpu/machine/counts.h"
 #include "kernels/device/host_wait.h"
 #include "kernels/testing/device_arrays.h"
+#include "tools/emulator/machine/counts.h"
 
 namespace skewbench::train::train_counts_cuda_mpi_test {
 

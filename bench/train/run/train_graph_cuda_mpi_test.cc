@@ -8,8 +8,8 @@
 #include "bench/train/testing/short_run.h"
 #include "bench/train/testing/variations.h"
 #include "comm/exchange/testing/cuda_mpi_test_main.h"
-#include "kernels/cuda_on_cpu/machine/counts.h"
 #include "kernels/testing/device_arrays.h"
+#include "tools/emulator/machine/counts.h"
 
 namespace skewbench::train::train_graph_cuda_mpi_test {
 

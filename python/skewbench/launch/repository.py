@@ -14,7 +14,7 @@ from skewbench import Error
 from skewbench.launch import launch
 from skewbench.paths import BUILD, IN_CLONE, ROOT
 
-# jobs/setup/build.mk puts the output of sha256sum for all the driver's sources into the program, as one string.
+# tools/setup/build.mk puts the output of sha256sum for all the driver's sources into the program, as one string.
 FIRST_SOURCE = b"  bench/train/train_main.cc\n"
 HASH_LENGTH = 64
 

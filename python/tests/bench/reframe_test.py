@@ -25,7 +25,7 @@ SETTINGS = {
 }
 
 
-@unittest.skipUnless(REFRAME.is_file(), f"no ReFrame: {sys.executable} -m pip install -r jobs/setup/reframe.txt")
+@unittest.skipUnless(REFRAME.is_file(), f"no ReFrame: {sys.executable} -m pip install -r tools/setup/reframe.txt")
 class ReframeTest(FolderTest):
     def check(self, partition, environment, nodes=1, **changes):
         """Runs the checks on SYSTEM:PARTITION of site.py with `changes`. Returns the exit code and the output."""

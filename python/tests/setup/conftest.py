@@ -12,7 +12,7 @@ from skewbench.paths import ROOT
 
 NOT_INHERITED = re.compile(r"MAKE|MFLAGS|SKEWBENCH_(BUILD|PYTHON)|(NVCC|CUDA_ARCH|DEPS|DATA|CI|PIP|PYTHONPATH)$")
 DEFAULTS = {"NVCC": "", "CONDA": "no"}  # probing nvcc takes a second, and conda would download
-SOURCES = "base bench comm jobs kernels partitions python results/published results/stored results/summaries"
+SOURCES = "base bench comm jobs kernels partitions python tools results/published results/stored results/summaries"
 
 
 @pytest.fixture

@@ -94,7 +94,7 @@ def use_elsewhere(call, command, work, revision):
 
 
 def test_make_installs_a_prefix_that_can_be_moved_and_removed(clone, call, python, path_for_pip, revision, tmp_path):
-    call("jobs/setup/install_programs.sh", clone / "staged", "build", PATH=path_for_pip)
+    call("tools/setup/install_programs.sh", clone / "staged", "build", PATH=path_for_pip)
     assert not (clone / "build-pip/bin").exists(), "the programs of build/ are reused"
     prefix = (clone / "staged").rename(clone / "prefix")
     shutil.rmtree(clone / "python")

@@ -210,7 +210,7 @@ def test_an_unusable_nvcc_is_left_out_with_its_reason(call, tmp_path, release, r
     )
     nvcc = str(write_file(tmp_path / "nvcc", script, executable=True))
     assert ".cu.o" not in call("make", "-n", "programs", f"NVCC={nvcc}")
-    assert reason in call("jobs/setup/find_cuda.sh", "build", "--report", NVCC=nvcc)
+    assert reason in call("tools/setup/find_cuda.sh", "build", "--report", NVCC=nvcc)
 
 
 def test_cudnn_is_found_as_a_module_and_left_out_if_too_old(clone, call, tmp_path):
@@ -219,7 +219,7 @@ def test_cudnn_is_found_as_a_module_and_left_out_if_too_old(clone, call, tmp_pat
     header = write_file(tmp_path / "include/cudnn.h", f"#define CUDNN_MAJOR 8\n{declarations}")
     source = write_file(tmp_path / "lib/cudnn.cc", "int cudnnGetVersion() { return 0; }")
     call("c++", "-shared", "-fPIC", source, "-o", tmp_path / "lib/libcudnn.so")
-    find = ["env", "NVCC=true", "jobs/setup/find_cuda.sh", "build"]
+    find = ["env", "NVCC=true", "tools/setup/find_cuda.sh", "build"]
     paths = {"CPATH": header.parent, "LIBRARY_PATH": source.parent, "LD_LIBRARY_PATH": source.parent}
     assert "cuDNN    8.77" in call(*find, "--report", **paths)
 
@@ -293,7 +293,7 @@ def test_setup_explains_how_to_proceed_without_root(call, compiler_without):
 
 
 def test_setup_for_a_containers_image_makes_no_python_environment(clone, call):
-    call("jobs/setup/install.sh", "build", "--system", APT="no", OPTIONAL="all_but_python", PIP_NO_INDEX="1")
+    call("tools/setup/install.sh", "build", "--system", APT="no", OPTIONAL="all_but_python", PIP_NO_INDEX="1")
     assert not (clone / "build/venv").exists()
 
 
@@ -302,7 +302,7 @@ def test_hdf5_is_found_beside_conda(clone, call):
         pytest.skip("the system has no HDF5 that pkg-config knows")
 
     def flags(**variables):
-        return call("jobs/setup/hdf5_flags.sh", "--libs", PATH=os.defpath, PKG_CONFIG_PATH="", **variables)
+        return call("tools/setup/hdf5_flags.sh", "--libs", PATH=os.defpath, PKG_CONFIG_PATH="", **variables)
 
     (clone / "hdf5.pc").write_text("Name: hdf5\nDescription: HDF5\nVersion: 1\nLibs: -L/conda/lib -lhdf5\n")
     assert flags(PKG_CONFIG_LIBDIR="/none") == flags()
@@ -312,14 +312,14 @@ def test_hdf5_is_found_beside_conda(clone, call):
 
 def test_a_silent_step_gets_a_heartbeat_and_keeps_its_output_and_exit_code(call):
     step = "echo first; printf half; until grep -q working log; do sleep 0.1; done; echo way; exit 3"
-    lines = call("sh", "-c", f"jobs/setup/heartbeat.sh sh -c '{step}' >log; echo $? >>log; cat log").splitlines()
+    lines = call("sh", "-c", f"tools/setup/heartbeat.sh sh -c '{step}' >log; echo $? >>log; cat log").splitlines()
     assert re.fullmatch(r"  still working, \d+ s", lines[1])
     assert [line for line in lines if "working" not in line] == ["first", "halfway", "3"]
 
 
 def test_a_logged_make_shows_one_line_and_its_errors(clone, call):
     steps = "echo '  CXX      a.cc'; echo '  LINK     a'; echo 'a.cc:1: warning: unused' >&2; exit $0"
-    run = 'jobs/setup/heartbeat.sh --log log sh -c "$0" "$1" 2>&1; echo $?'
+    run = 'tools/setup/heartbeat.sh --log log sh -c "$0" "$1" 2>&1; echo $?'
     for code, errors in (("0", []), ("3", ["a.cc:1: warning: unused"])):
         progress, *rest = call("sh", "-c", run, steps, code).splitlines()
         assert progress.startswith("compiling (log: log)")

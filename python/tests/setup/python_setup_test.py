@@ -28,7 +28,7 @@ def test_packages_are_added_once_and_none_is_replaced(clone, call, path_with_gpu
     for name, version in (("pandas", 1), ("numpy", 1), ("numpy", 2)):
         write_wheel(clone, name, version)
     for name, wanted in (("requirements", "numpy==1"), ("pytorch", "torch==1"), ("pytorch_tasks", "pandas")):
-        (clone / f"jobs/setup/{name}.txt").write_text(wanted)
+        (clone / f"tools/setup/{name}.txt").write_text(wanted)
     call("make", "python", f"PYTHON3={sys.executable}", PIP_NO_INDEX="1", PIP_FIND_LINKS=clone.as_uri())
     assert "installing" not in call("make", "python", PIP_NO_INDEX="1")
     assert call("build/bin/python", "-c", "import skewbench, torch, numpy, pandas") == "torch 1\nnumpy 1\npandas 1\n"

@@ -267,7 +267,7 @@ def test_the_real_driver_lists_its_sources():
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
 @pytest.mark.parametrize("changed, dirty", [("results/stored/mine.csv", "no"), ("Makefile", "yes")])
 def test_stored_runs_do_not_make_the_tree_dirty(tmp_path, monkeypatch, changed, dirty):
-    write_file(tmp_path / "jobs/setup/checksum_sources.sh", "#!/bin/sh\necho same", executable=True)
+    write_file(tmp_path / "tools/setup/checksum_sources.sh", "#!/bin/sh\necho same", executable=True)
     write_file(tmp_path / ".gitignore", "build\n")
     git(tmp_path, "init")
     git(tmp_path, "add", ".")

@@ -1,4 +1,4 @@
-"""Tests training on several hosts, which python/tools/network/hosts.py makes on this machine.
+"""Tests training on several hosts, which tools/network/hosts.py makes on this machine.
 
 They cover the bits, a slow link, a killed rank, a host that is cut off, and fewer hosts at a resume.
 """

@@ -61,12 +61,12 @@ def test_mypy_notices_wrong_types_and_imports_in_every_part(tmp_path):
     write_file(tmp_path / "python/skewbench/__init__.py", "")
     write_file(tmp_path / "python/skewbench/sizes.py", "def double(size: int) -> int: return 2 * size\n")
     wrong_call = "from skewbench.sizes import double\ndef without_hints(): double('one')\n"
-    for path in ("python/skewbench/call.py", "python/tools/gpu/call.py", "python/tests/call_test.py"):
+    for path in ("python/skewbench/call.py", "tools/gpu/call.py", "python/tests/call_test.py"):
         write_file(tmp_path / path, wrong_call)
     write_file(tmp_path / "jobs/reframe/lost.py", "import skewbench.absent\n")
     (printed,) = lint.check_types(tmp_path, tmp_path / "build/mypy")
     places = {line.partition(": error: ")[0] for line in printed.splitlines() if ": error: " in line}
-    assert places == {"python/skewbench/call.py:2", "python/tools/gpu/call.py:2", "jobs/reframe/lost.py:1"}
+    assert places == {"python/skewbench/call.py:2", "tools/gpu/call.py:2", "jobs/reframe/lost.py:1"}
 
 
 @pytest.mark.parametrize(
@@ -143,7 +143,7 @@ def test_imports(path, line, message):
 
 
 def test_an_import_cycle_is_found_even_inside_a_function():
-    sources = {"python/tools/a.py": "from tools import b", "python/tools/b.py": "def f(): from tools.a import g"}
+    sources = {"tools/a.py": "from tools import b", "tools/b.py": "def f(): from tools.a import g"}
     (violation,) = layers.check_imports(sources)
     assert violation.startswith("import cycle: tools.")
 

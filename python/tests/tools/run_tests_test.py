@@ -225,7 +225,7 @@ def test_a_cuda_test_gets_its_declared_environment(project):
 def test_without_nvcc_cuda_tests_are_skipped_by_name(project):
     project.add("kernels/a_test")
     write_file(project.root / "kernels/a_cuda_test.cc", "")
-    write_file(project.root / "kernels/cuda_on_cpu/b_test.cc", "")
+    write_file(project.root / "tools/emulator/b_test.cc", "")
     assert (project.run("--cuda", "none"), project.code) == ("1 passed, 0 failed, 2 skipped", 0)
     assert "SKIPPED kernels/a_cuda_test: no nvcc" in project.output
     assert project.run("--cuda", "on_cpu") == "1 passed, 4 failed, 0 skipped", "with nvcc they must be built"

@@ -1,0 +1,125 @@
+"""Checks the formatting, the types, the layers and the paths that pages name: `make lint`."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+
+from skewbench.launch import repository
+from skewbench.paths import BUILD, ROOT
+from tools import layers
+
+TOP_FOLDERS = (
+    "base",
+    "kernels",
+    "comm",
+    "bench",
+    "partitions",
+    "jobs",
+    "tools",
+    "results",
+    "analysis",
+    "python",
+    "docs",
+)
+TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
+CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
+MAX_COLUMNS = 120
+
+# A path from the top in backticks. Capitals mark a placeholder, as in jobs/sweeps/NAME.toml.
+NAMED_FILE = re.compile(rf"`((?:{'|'.join(TOP_FOLDERS)})/[a-z0-9_./-]*(?:README\.md)?)`")
+# Commands create these.
+CREATED_FOLDERS = ("results/runs", "results/tuning", "results/splits", "results/comparison", "results/bench")
+
+
+def check_top_level(paths: list[str]) -> Iterator[str]:
+    """Yields what does not belong at the top of the repository."""
+    for name in sorted({path.split("/")[0] for path in paths}):
+        if name not in TOP_FOLDERS + TOP_FILES and not name.startswith("."):
+            yield f"{name}: does not belong at the top of the repository"
+
+
+def check_columns(path: str, text: str) -> Iterator[str]:
+    """Yields the lines of C++ or CUDA that are too long. clang-format lets long comments pass."""
+    for number, line in enumerate(text.splitlines(), 1):
+        if len(line) > MAX_COLUMNS:
+            yield f"{path}:{number}: has {len(line)} columns, but the limit is {MAX_COLUMNS}"
+
+
+def check_named_files(root: Path, path: str, text: str) -> Iterator[str]:
+    """Yields the paths in backticks that do not exist. `make site` checks the links."""
+    page = root / path
+    for number, line in enumerate(text.splitlines(), 1):
+        for name in NAMED_FILE.findall(line):
+            exists = (root / name).exists() or (page.parent / name).exists()
+            if not exists and not name.startswith(CREATED_FOLDERS):
+                yield f"{path}:{number}: there is no {name}"
+
+
+def check_rules(root: Path) -> list[str]:
+    """Returns the violations of the repository's own rules, in all files that git does not ignore."""
+    paths = repository.files(root)
+    sources = [path for path in paths if path.endswith((*CPP_SUFFIXES, ".py", ".md"))]
+    texts = {path: (root / path).read_text(encoding="utf-8") for path in sources}
+    violations = list(check_top_level(paths))
+    violations += layers.check_imports({path: text for path, text in texts.items() if path.endswith(".py")})
+    for path, text in texts.items():
+        if path.endswith(CPP_SUFFIXES):
+            violations += layers.check_includes(path, text)
+            violations += check_columns(path, text)
+        elif path.endswith(".md"):
+            violations += check_named_files(root, path, text)
+    return violations
+
+
+def find_tool(name: str) -> str | None:
+    """Returns a program of this Python environment, whose version is pinned."""
+    return shutil.which(name, path=Path(sys.executable).parent)
+
+
+def check_with_tool(root: Path, name: str) -> list[str]:
+    """Returns the errors of "ruff" or "clang-format"."""
+    tool = find_tool(name)
+    if not tool:
+        return [f"{name} is not installed; run `make setup`"]
+    if name == "ruff":
+        python_files = repository.files(root, ".py")
+        commands = [["check", "--output-format=concise"], ["format", "--check"]]
+        commands = [[*command, "--no-cache", *python_files] for command in commands]
+    else:
+        commands = [["--dry-run", "--Werror", "--ferror-limit=1", *repository.files(root, CPP_SUFFIXES)]]
+    violations = []
+    for arguments in commands:
+        done = subprocess.run([tool, *arguments], cwd=root, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        if done.returncode != 0:
+            violations.append(f"{done.stdout}{done.stderr}{name} failed; `make format` fixes the formatting")
+    return violations
+
+
+def check_types(root: Path, cache: Path) -> list[str]:
+    """Returns mypy's errors in the files that pyproject.toml lists."""
+    if not find_tool("mypy"):
+        return ["mypy is not installed; run `make setup`"]
+    command = [sys.executable, "-m", "mypy", f"--cache-dir={cache}"]
+    done = subprocess.run(command, cwd=root, capture_output=True, text=True)
+    return [f"{done.stdout}{done.stderr}mypy failed"] if done.returncode else []
+
+
+@click.command()
+def main() -> None:
+    """Check the formatting, the types and the rules of the repository."""
+    click.echo("lint: checking rules, formatting and types")
+    violations = check_rules(ROOT) + check_with_tool(ROOT, "ruff") + check_with_tool(ROOT, "clang-format")
+    violations += check_types(ROOT, BUILD / "mypy")
+    click.echo("\n".join([*violations, f"{len(violations)} violations"]))
+    sys.exit(1 if violations else 0)
+
+
+if __name__ == "__main__":
+    main()
