@@ -74,9 +74,9 @@ set_up = $(TOOLCHAIN) DATA=$(call quote,$(DATA)) OPTIONAL='$(1)' \
   PYTHONPATH=$(call quote,$(PYTHONPATH)) $(HEARTBEAT) tools/setup/install.sh $(BUILD)
 
 # Both counts respect a container's quota. Training uses physical cores only.
-ask_launch = $$(PYTHONPATH=python python3 -Bc 'import os; from skewbench.launch import launch; print($(1))' 2>/dev/null || nproc)
-CORES = $(call ask_launch,launch.cores())
-CPUS  = $(call ask_launch,max(1$(comma) int(min(launch.cpu_quota()$(comma) len(os.sched_getaffinity(0))))))
+ask_launch = $$(PYTHONPATH=python python3 -Bc 'import os; from skewbench.launch import processors; print($(1))' 2>/dev/null || nproc)
+CORES = $(call ask_launch,processors.cores())
+CPUS  = $(call ask_launch,max(1$(comma) int(min(processors.cpu_quota()$(comma) len(os.sched_getaffinity(0))))))
 
 # Targets compile in a second make, which sees the packages that set-up has installed. It uses every CPU, unless -j was given.
 SECOND_MAKE   = $(MAKE) --no-print-directory HEARTBEAT= $(if $(filter -j%,$(MAKEFLAGS)),,-j$(CPUS))
@@ -95,7 +95,7 @@ help: ## list these targets
 WANTS_CUDA = $(wildcard /dev/nvidia[0-9]* /dev/dxg)$(shell cat $(BUILD)/stamps/cuda 2>/dev/null)
 SET_DATA   = $(if $(DATA),--set data=$(call quote,$(call absolute,$(DATA))))
 # A failed case must not stop the later steps, but without a launcher, as on a Cray's login node, none can work.
-REQUIRE_LAUNCHER = $(PYTHON) -Ic 'import sys; from skewbench.launch.launch import find_launcher; \
+REQUIRE_LAUNCHER = $(PYTHON) -Ic 'import sys; from skewbench.launch.mpi_launcher import find_launcher; \
   sys.excepthook = lambda _, error, __: sys.exit(f"skewbench: {error}"); find_launcher(sys.argv[1])' $(BUILD)/bin/train
 run: ## set up, build, train a first sweep, time communication
 	$(call set_up,gtest benchmark tools) --system

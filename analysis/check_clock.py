@@ -13,7 +13,7 @@ import numpy as np
 
 from analysis.record_communication import run_program
 from skewbench import Error, paths
-from skewbench.launch import launch
+from skewbench.launch import cleanup, mpi_launcher
 from skewbench.results import results_file
 from tools.network import hosts
 
@@ -84,7 +84,7 @@ def train_here(options: str) -> results_file.Run:
     """Returns the result of a run on one rank."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "run.h5")
-        run_program(launch.find_launcher(paths.program("train")), "train", options, 1, path)
+        run_program(mpi_launcher.find_launcher(paths.program("train")), "train", options, 1, path)
         return results_file.read_run(path)
 
 
@@ -164,7 +164,7 @@ def print_table(check: Check, folder: Path) -> None:
 @click.argument("name", type=click.Choice(list(CHECKS)))
 def main(name: str) -> None:
     """Print predicted and measured times of a round on hosts with slow links. Needs root and some minutes."""
-    launch.catch_signals()  # exits through launch.run(), which ends the ranks
+    cleanup.catch_signals()  # exits through foreground.run(), which ends the ranks
     try:
         with tempfile.TemporaryDirectory() as folder:
             print_table(CHECKS[name], Path(folder))

@@ -14,7 +14,7 @@ from analysis import communication
 from analysis.communication import Timing
 from skewbench import Error, paths
 from skewbench.bench import comm_results
-from skewbench.launch import launch
+from skewbench.launch import cleanup, foreground, mpi_launcher, processors
 from skewbench.results import results_file
 from tools.network import hosts
 
@@ -38,10 +38,10 @@ TRAINING = (  # 650 parameters
 )
 
 
-def run_program(launcher: launch.Launcher, name: str, options: str, ranks: int, out: Path) -> None:
+def run_program(launcher: mpi_launcher.Launcher, name: str, options: str, ranks: int, out: Path) -> None:
     """Runs a compiled program quietly. Raises Error if it fails."""
     print(f"{ranks} ranks: {name} {options}", file=sys.stderr)
-    code = launch.run(launcher.start([paths.program(name), *options.split(), "--out", out], ranks), quiet=True)
+    code = foreground.run(launcher.start([paths.program(name), *options.split(), "--out", out], ranks), quiet=True)
     if code != 0:
         raise Error(f"{name} {options} ended with exit code {code}")
 
@@ -51,10 +51,15 @@ def _environment_columns(facts: dict) -> dict:
     revision = facts["git_revision"][:7]
     if facts["git_dirty"] == "yes":
         revision += " with changes"
-    return {"revision": revision, "cpu": facts["cpu"], "cores": launch.cores(), "mpi": facts["mpi"].partition(",")[0]}
+    return {
+        "revision": revision,
+        "cpu": facts["cpu"],
+        "cores": processors.cores(),
+        "mpi": facts["mpi"].partition(",")[0],
+    }
 
 
-def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) -> list[Timing]:
+def time_rounds(part: str, launcher: mpi_launcher.Launcher, ranks: int, options: str) -> list[Timing]:
     """Returns the rows of one call of comm_bench."""
     with tempfile.TemporaryDirectory() as folder:
         run_program(launcher, "comm_bench", options, ranks, Path(folder, "rows"))
@@ -81,7 +86,7 @@ def time_rounds(part: str, launcher: launch.Launcher, ranks: int, options: str) 
     return timings
 
 
-def time_steps(launcher: launch.Launcher, algorithm: str, workers: int) -> Timing:
+def time_steps(launcher: mpi_launcher.Launcher, algorithm: str, workers: int) -> Timing:
     """Returns the row of a short training run on two ranks: the median over the spans between evaluations."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "run.h5")
@@ -121,7 +126,7 @@ def measure() -> list[Timing]:
         rows += time_rounds("all_reduces", launcher, 32, f"{ALL_REDUCES} {MANY_RANKS}")
         cluster.limit("10mbit")
         rows += time_rounds("all_reduces_on_slow_links", launcher, 32, f"{ALL_REDUCES} {MANY_RANKS}")
-    launcher = launch.find_launcher(bench)
+    launcher = mpi_launcher.find_launcher(bench)
     rows += time_rounds("one_host", launcher, 2, ONE_HOST)
     rows += time_rounds("codecs", launcher, 1, f"--workers 8 {CODECS}")
     for algorithm in TOPOLOGIES:
@@ -132,7 +137,7 @@ def measure() -> list[Timing]:
 @click.command()
 def main() -> None:
     """Rewrite the record of results/summaries/communication.md. Needs root and about six minutes."""
-    launch.catch_signals()  # exits through launch.run(), which ends the ranks
+    cleanup.catch_signals()  # exits through foreground.run(), which ends the ranks
     try:
         rows = measure()
     except Error as error:

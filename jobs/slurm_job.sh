@@ -72,7 +72,7 @@ supervise() {
   (echo >&9)
 }
 
-# Kills the launcher $1 if it outlasts a rank's timeout by 10 s, like watch() of python/skewbench/launch/launch.py. Skips $2 bytes of the log.
+# Kills the launcher $1 if it outlasts a rank's timeout by 10 s, like watch() of python/skewbench/launch/foreground.py. Skips $2 bytes of the log.
 watch_launcher() {
   grep -qE '^train: (a )?rank .*: timed out$' < <(tail -c +$(($2 + 1)) -F --pid=$1 "$log") || return
   timeout 10 tail -f --pid=$1 /dev/null

@@ -16,7 +16,7 @@ import click
 import h5py
 
 from skewbench import Error
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher, processors
 from skewbench.paths import BUILD, ROOT
 from skewbench.results import results_file
 
@@ -70,7 +70,7 @@ def build_revision(revision: str, devices: list[str]) -> Path:
     arguments = [f"build/{DRIVERS[device]}" for device in devices]
     if "cuda" not in devices:
         arguments.append("NVCC=")
-    run("make", "-C", worktree, f"-j{launch.cores()}", "BUILD=build", *arguments)
+    run("make", "-C", worktree, f"-j{processors.cores()}", "BUILD=build", *arguments)
     return worktree / "build"
 
 
@@ -81,7 +81,7 @@ def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
     with tempfile.TemporaryDirectory() as folder:
         result = Path(folder, "run.h5")
         command = [driver, *COMMON_OPTIONS.split(), *options.split(), "--out", result]
-        run(*launch.find_launcher(driver).start(command, example.ranks, bind=False))
+        run(*mpi_launcher.find_launcher(driver).start(command, example.ranks, bind=False))
         with h5py.File(result) as file:
             names: list[str] = []
             file.visit(names.append)

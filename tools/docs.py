@@ -19,7 +19,7 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.launch import launch, repository
+from skewbench.launch import processors, repository
 from skewbench.paths import ROOT
 
 BLOCK = re.compile(
@@ -107,7 +107,7 @@ def update_page(page: Path, view: Path, check: bool) -> list[str]:
 
 def update_pages(root: Path, pages: list[Path], check: bool) -> list[str]:
     """Updates pages in parallel. Their commands see the files of `root`, but none of the user's own runs."""
-    with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(launch.cores()) as pool:
+    with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(processors.cores()) as pool:
         view = Path(folder).resolve()
         link_repository(root, view)
         problems_by_page = pool.map(lambda page: update_page(page, view, check), pages)

@@ -20,7 +20,7 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.launch import launch
+from skewbench.launch import cleanup, launch, mpi_launcher, processors, signals
 from skewbench.paths import BUILD, ROOT
 from tools import gtest_programs, slower_tests
 from tools.counts import Counts, count_gtest, count_pytest
@@ -65,16 +65,16 @@ def on_each_rank_count(single: Invocation, program: Path, rank_counts: list[int]
         yield replace(single, problem='has no line "// ranks: 1 2 3"')
         return
     try:
-        launcher = launch.find_launcher(program)
+        launcher = mpi_launcher.find_launcher(program)
     except Error as error:
         yield replace(single, problem=str(error))
         return
     for ranks in rank_counts:
         name = f"{single.name} on {ranks} rank{'s' if ranks > 1 else ''}"
         invocation = replace(single, name=name, command=launcher.start(single.command, ranks, bind=False))
-        if launcher.kind != launch.OPENMPI:  # with Open MPI, the ranks of a test sleep while they wait
+        if launcher.kind != mpi_launcher.OPENMPI:  # with Open MPI, the ranks of a test sleep while they wait
             invocation.cores = ranks
-        if launcher.kind == launch.MPICH and ranks > launch.cores() and not full:
+        if launcher.kind == mpi_launcher.MPICH and ranks > processors.cores() and not full:
             invocation.skip = "MPICH busy-waits, so more ranks than cores take minutes; `make test-full` runs them"
         yield invocation
 
@@ -187,7 +187,7 @@ class RunningTest:
         """Ends the process and whatever it left running, and counts its tests. Prints the output of a failure."""
         timed_out = self.process.poll() is None
         seconds = self.seconds
-        launch.end(self.process)
+        signals.end(self.process)
         output = self.log.read_text(encoding="utf-8", errors="replace")
         if self.invocation.is_pytest:
             counts = count_pytest(self.junit_file, self.process.wait())
@@ -239,7 +239,7 @@ def counts_if_not_runnable(invocation: Invocation) -> Counts | None:
 
 def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: float) -> dict[str, Counts]:
     """Runs invocations in parallel while they fit the cores. One that needs more cores than there are runs alone."""
-    folder = launch.process_folder()  # removed when this process ends, with the files of killed tests
+    folder = cleanup.process_folder()  # removed when this process ends, with the files of killed tests
     os.chmod(folder, 0o711)  # under root, tests of permissions switch to another user
     progress = Progress(len(invocations))
     waiting: deque[Invocation] = deque()
@@ -265,7 +265,7 @@ def run_all(invocations: list[Invocation], root: Path, cores: int, timeout: floa
                     running.remove(test)
     finally:
         for test in running:
-            launch.end(test.process)
+            signals.end(test.process)
     return progress.results
 
 
@@ -304,9 +304,9 @@ def main(
         return
 
     os.environ.update(SKEWBENCH_TEST_FULL="1" if full else "", SKEWBENCH_TEST_CUDA=cuda)
-    launch.catch_signals()
+    cleanup.catch_signals()
     started = time.monotonic()
-    results = run_all(invocations, root, launch.cores(), timeout or (3600 if full else 600))
+    results = run_all(invocations, root, processors.cores(), timeout or (3600 if full else 600))
     if results:
         click.echo(f"\n{len(results)} runs in {time.monotonic() - started:.0f} s")
     else:

@@ -22,7 +22,7 @@ from reframe.core.exceptions import PerformanceError
 TOP = Path(__file__).resolve().parents[2]
 sys.path.append(str(TOP.parents[1] if (TOP.parent / "paths.py").exists() else TOP / "python"))
 
-from skewbench.launch import launch  # noqa: E402
+from skewbench.launch import launch, mpi_launcher, processors  # noqa: E402
 from skewbench.paths import BUILD, ROOT  # noqa: E402
 
 
@@ -45,7 +45,7 @@ class Benchmark(rfm.RunOnlyRegressionTest):
         """Without a scheduler, launches ranks the same way as `skewbench train`."""
         if self.is_local():
             self.job.launcher = getlauncher("local")()
-            self.executable = shlex.join(launch.find_launcher(self.program).start([self.program], self.num_tasks))
+            self.executable = shlex.join(mpi_launcher.find_launcher(self.program).start([self.program], self.num_tasks))
             self.env_vars.update(
                 {name: shlex.quote(value) for name, value in launch.environment().items() - os.environ.items()}
             )
@@ -86,7 +86,7 @@ class WholeNodes(Benchmark):
     def take_all_cores(self) -> None:
         if not self.is_local():
             self.skip_if_no_procinfo()
-        self.num_tasks_per_node = launch.cores() if self.is_local() else self.current_partition.processor.num_cores
+        self.num_tasks_per_node = processors.cores() if self.is_local() else self.current_partition.processor.num_cores
         self.num_tasks = self.nodes * self.num_tasks_per_node
         self.skip_if(self.num_tasks < 2, "the benchmark needs two cores")
 

@@ -23,7 +23,7 @@ import pandas
 
 from skewbench import Error
 from skewbench.bench import comm_results
-from skewbench.launch import launch
+from skewbench.launch import processors
 from skewbench.paths import IN_CLONE, ROOT
 from skewbench.pytorch import assignments
 from skewbench.report import evaluations
@@ -218,7 +218,7 @@ def _train_case(request: Request, folder: Path, monitor: _Monitor, progress: boo
         if progress:
             print(f"the earlier result is now {archived}", flush=True)
 
-    ranks = request.requested_ranks or (launch.default_ranks(True, 1) if request.on_device else None)
+    ranks = request.requested_ranks or (processors.default_ranks(True, 1) if request.on_device else None)
     task = runner.Task(request, folder, ranks, log=monitor.log_file)
     outcome = runner.Runner(runner.Settings()).run_embedded(task, monitor.poll)
     if archived and not outcome.complete and not monitor.has_evaluated:  # the driver has rejected the run

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from skewbench.file_names import LAUNCH
 
@@ -41,3 +42,10 @@ def same_value(left: str | None, right: str | None) -> bool:
 def task_name(text: str) -> str:
     """Returns a PyTorch task with its arguments, without the folder of a sweep file and the hash of a result."""
     return re.sub(r"^[^:]*?([^/:]+\.py)(@\w+)?", r"\1", text)
+
+
+def option_value(options: Sequence[str], name: str) -> str:
+    """Returns the last value of one of a program's options, or an empty string."""
+    words = [part for option in options for part in option.split("=", 1)]
+    values = [value for word, value in zip(words, words[1:]) if word.lower() == name]
+    return values[-1] if values else ""

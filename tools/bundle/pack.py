@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.launch import launch
+from skewbench.launch import cleanup, mpi_launcher
 from skewbench.launch.launch import output
 from skewbench.paths import BUILD, ROOT
 from tools import gtest_programs
@@ -129,7 +129,7 @@ class Bundle:
 
     def add_mpi(self) -> list[Path]:
         """Adds mpirun and the components for one host. Returns their originals."""
-        mpirun = find_program(launch.find_launcher(BUILD / "bin/train").command[0]).resolve()
+        mpirun = find_program(mpi_launcher.find_launcher(BUILD / "bin/train").command[0]).resolve()
         info = output(mpirun.with_name("ompi_info"), "--path", "all", "--parsable")
         folders = {name: Path(path) for name, path in re.findall(r"^path:(\w+):(.*)", info, re.M)}
         launchers = {"mpirun": mpirun}
@@ -271,7 +271,7 @@ def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
 def main(programs: tuple[Path, ...], out: Path, toolkit: str) -> None:
     """Pack PROGRAMS of the build folder for a machine without packages."""
     print(f"bundle: packing {out}", flush=True)
-    launch.catch_signals()
+    cleanup.catch_signals()
     os.environ["LC_ALL"] = "C"  # we parse what the tools print
     tar = "tar -c --sort=name --owner=0 --group=0 --mode=a+rX -f archive".split()
     if out.suffix == ".xz":

@@ -23,7 +23,7 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.launch import launch
+from skewbench.launch import cleanup, foreground, launch, mpi_launcher, processors, signals
 from tools.network.switch import Switch
 
 PATH = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # where ip and tc are
@@ -59,7 +59,7 @@ def missing(program: str | Path) -> str:
 def networks() -> dict[int, str]:
     """Returns {pid: its network namespace} for all live processes."""
     found = {}
-    for process in launch.processes():
+    for process in signals.processes():
         with contextlib.suppress(OSError):  # it has just exited
             found[process] = os.readlink(f"/proc/{process}/ns/net")
     return found
@@ -97,7 +97,7 @@ class Hosts:
         for tool, package in PACKAGES.items():
             if not shutil.which(tool, path=PATH):
                 raise Error(f"there is no {tool}: apt-get install {package}")
-        self._folder = Path(tempfile.mkdtemp(dir=launch.process_folder("/tmp")))
+        self._folder = Path(tempfile.mkdtemp(dir=cleanup.process_folder("/tmp")))
         try:
             self._write_files()
             self._add_namespaces("switch")
@@ -118,14 +118,14 @@ class Hosts:
         if self.switch:
             self.switch.close()
         for name, keeper in self._keepers.items():
-            launch.send_signal(signal.SIGKILL, self.processes(name))
+            signals.send_signal(signal.SIGKILL, self.processes(name))
             keeper.communicate()
         shutil.rmtree(self._folder)
 
-    def launcher(self, program: str | Path, ranks_per_host: int = 1) -> launch.Launcher:
+    def launcher(self, program: str | Path, ranks_per_host: int = 1) -> mpi_launcher.Launcher:
         """Returns a launcher on host1 that fills the hosts in order. Raises Error unless `program` uses Open MPI."""
-        local = launch.find_launcher(program)
-        if local.kind != launch.OPENMPI:
+        local = mpi_launcher.find_launcher(program)
+        if local.kind != mpi_launcher.OPENMPI:
             raise Error(f"several hosts need Open MPI, but {program} is started by {local.kind or local.command[0]}")
         settings: dict[str, str | int | Path] = dict.fromkeys(launch.PLACES, "/dev/shm")
         settings.update(OMPI_MCA_pml="ob1", OMPI_MCA_btl="self,vader,tcp", OMPI_MCA_btl_tcp_if_include="eth0")
@@ -134,7 +134,7 @@ class Hosts:
             settings[f"{prefix}_plm"] = shell
             settings[f"{prefix}_plm_{shell}_agent"] = self._folder / "remote_shell"
             settings[f"{prefix}_plm_{shell}_no_tree_spawn"] = 1
-        is_oversubscribed = len(self.names) * ranks_per_host > launch.cores()
+        is_oversubscribed = len(self.names) * ranks_per_host > processors.cores()
         if is_oversubscribed:  # each host believes that it has all cores to itself
             settings["OMPI_MCA_mpi_yield_when_idle"] = 1
         variables = [f"{name}={value}" for name, value in settings.items()]
@@ -142,7 +142,7 @@ class Hosts:
         mpirun = [*local.command, "--host", slots, "--map-by", "slot", "--bind-to", "none"]
         if is_oversubscribed and self.switch:
             mpirun += ["-x", f"LD_PRELOAD={self.switch.sleeping_yield}"]
-        return launch.Launcher(self.command("host1", "env", *variables, *mpirun), local.kind)
+        return mpi_launcher.Launcher(self.command("host1", "env", *variables, *mpirun), local.kind)
 
     def command(self, name: str, *words: str) -> list[str]:
         """Returns the command line that runs `words` on a host."""
@@ -242,11 +242,11 @@ def main(
     count: int, ranks_per_host: int, rate: str | None, network: str | None, loss: float, program: tuple[str, ...]
 ) -> None:
     """Run an MPI program, named after --, on several hosts emulated on this machine."""
-    launch.catch_signals()  # exits through run(), which ends the ranks
+    cleanup.catch_signals()  # exits through run(), which ends the ranks
     try:
         with Hosts(count, rate, network, loss) as hosts:
             launcher = hosts.launcher(program[0], ranks_per_host)
-            code = launch.run(launcher.start(program, count * ranks_per_host))
+            code = foreground.run(launcher.start(program, count * ranks_per_host))
             if hosts.switch:
                 click.echo(f"hosts: {hosts.switch.report()}", err=True)
             sys.exit(code)

@@ -14,10 +14,10 @@ from pathlib import Path
 from skewbench import Error
 from skewbench.bench import comm_report, comm_results
 from skewbench.bench.target import RESULTS, Step, Target
-from skewbench.launch import launch
-from skewbench.launch.launch import option_value
+from skewbench.launch import foreground, processors
 from skewbench.launch.progress import advise
 from skewbench.limits import MAX_RANKS, require_at_most
+from skewbench.option_values import option_value
 from skewbench.paths import relative
 from skewbench.report import layout
 from skewbench.results import liveness
@@ -38,7 +38,7 @@ def default_ranks(target: Target, options: list[str], nodes: int | None) -> int:
     if target.cluster:
         ranks = (nodes or target.cluster.nodes) * target.cluster.ranks_per_node
     else:
-        ranks = launch.default_ranks(on_device=_uses_gpus(options))
+        ranks = processors.default_ranks(on_device=_uses_gpus(options))
     return max(2, min([ranks, *_worker_counts(options)]))
 
 
@@ -101,7 +101,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
             _remove_quick_result()
         is_new = not result.exists()  # otherwise comm_bench refuses to start
         with Spinner("Timing communication") if quick else contextlib.nullcontext():  # else each row is printed
-            code = launch.run(line, quiet=quick, on_device=_uses_gpus(options))
+            code = foreground.run(line, quiet=quick, on_device=_uses_gpus(options))
         if not is_new or not result.exists():
             return code
         if quick and code != 0:
@@ -113,7 +113,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
         else:  # even after a failure, the result has the other rows
             print()
             report(comm_results.read(result))
-        if not has_cases and not option_value(options, "--memory") and launch.gpus():
+        if not has_cases and not option_value(options, "--memory") and processors.gpus():
             advise("\nThese times are for host memory. To time the GPUs", ["bench", "comm", "--memory", "device"])
         return code
 

@@ -15,9 +15,9 @@ from pathlib import Path
 from skewbench import Error
 from skewbench.bench.target import RESULTS, Step, Target, run_check
 from skewbench.hdf5_file import open_hdf5
-from skewbench.launch import launch, repository
-from skewbench.launch.launch import option_value
+from skewbench.launch import foreground, mpi_launcher, processors, repository
 from skewbench.names import unknown
+from skewbench.option_values import option_value
 from skewbench.paths import BUILD, PACKAGE, ROOT
 
 MEMORY_LIMIT_GB = {16: 1, 1024: 4}  # by workers
@@ -91,7 +91,7 @@ def _time_start_up(line: list[str]) -> int:
         with tempfile.TemporaryDirectory() as folder:
             result = Path(folder) / "one_step.h5"
             begin = time.monotonic()
-            code = launch.run([*line, "--out", result], quiet=True)
+            code = foreground.run([*line, "--out", result], quiet=True)
             wall = time.monotonic() - begin
             if code != 0:
                 return code
@@ -116,7 +116,7 @@ def task_python() -> str:
 def compare_with_pytorch(target: Target, models: list[str], device: str | None, batch: int, repetitions: int) -> int:
     """Starts pytorch.py in the interpreter of tasks, by default on a GPU if there is one. Returns the exit code."""
     if not device:
-        has_gpu = target.cluster.reserves_gpus if target.cluster else launch.gpus()
+        has_gpu = target.cluster.reserves_gpus if target.cluster else processors.gpus()
         device = "cuda" if has_gpu else "host"
     bench = target.program("bench_train", needs_cuda=device == "cuda")
     known = target.check("bench_train", ["--list"]).split()
@@ -130,18 +130,18 @@ def compare_with_pytorch(target: Target, models: list[str], device: str | None, 
 def gpu_day(target: Target, options: list[str]) -> int:
     """Runs the phases that gpu_day's `options` choose, by default those that time the GPU. Returns the exit code."""
     only_lists = "--list" in options
-    if not (target.cluster or target.dry_run or only_lists or launch.gpus()):
+    if not (target.cluster or target.dry_run or only_lists or processors.gpus()):
         raise Error("there is no CUDA device here; --cluster FILE submits to a node that has one")
     train = target.program("train", needs_cuda=True)
     if target.cluster:
         launcher = target.cluster.find_launcher(train)
     else:
-        launcher = launch.find_launcher(train, starts_now=not (target.dry_run or only_lists))
+        launcher = mpi_launcher.find_launcher(train, starts_now=not (target.dry_run or only_lists))
     phases = option_value(options, "--phases") or GPU_TIMING_PHASES
 
     # Tests run in parallel, so there are more ranks than cores. gpu_day adds -n.
-    mpirun = launcher.command + launcher.options(launch.cores() + 1, bind=False)
-    if launcher.kind == launch.SRUN:
+    mpirun = launcher.command + launcher.options(processors.cores() + 1, bind=False)
+    if launcher.kind == mpi_launcher.SRUN:
         mpirun.append("--overcommit")
     commit, changed = repository.state()
     command = [

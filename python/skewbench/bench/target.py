@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error, atomic_file, paths
-from skewbench.launch import launch
+from skewbench.launch import cleanup, foreground, mpi_launcher
 from skewbench.launch.progress import say
 from skewbench.sweep import cluster_file, slurm
 
@@ -28,7 +28,7 @@ class Step:
     ranks: int = 0  # 0: without an MPI launcher
     on_device: bool = False
     heading: str = ""  # printed before the program's output
-    run: Callable[[list[str]], int] | None = None  # outside Slurm, runs the launch line in place of launch.run()
+    run: Callable[[list[str]], int] | None = None  # outside Slurm, runs the launch line in place of foreground.run()
 
 
 def _unique_stem(name: str) -> Path:
@@ -100,7 +100,7 @@ class Target:
         if self.cluster:
             self._submit(self.cluster, steps, nodes)
             return 0
-        launch.catch_signals()  # exits through launch.run(), which ends the ranks
+        cleanup.catch_signals()  # exits through foreground.run(), which ends the ranks
         failure = 0
         for step in steps:
             failure = self._run(step) or failure
@@ -112,7 +112,7 @@ class Target:
             return command
         if self.cluster:
             return self.cluster.launch_prefix(Path(command[0]), step.ranks) + command
-        return launch.find_launcher(command[0], starts_now=not self.dry_run).start(command, step.ranks)
+        return mpi_launcher.find_launcher(command[0], starts_now=not self.dry_run).start(command, step.ranks)
 
     def _run(self, step: Step) -> int:
         line = self._launch_line(step)
@@ -123,7 +123,7 @@ class Target:
             print(step.heading)
         if step.run:
             return step.run(line)
-        return launch.run(line, on_device=step.on_device)
+        return foreground.run(line, on_device=step.on_device)
 
     def _submit(self, cluster: slurm.Cluster, steps: list[Step], nodes: int | None) -> None:
         if self._needs_gpu:

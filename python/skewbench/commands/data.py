@@ -13,7 +13,7 @@ import click
 from skewbench import Error, paths
 from skewbench.commands.shared import Group
 from skewbench.data import fetch as fetching
-from skewbench.launch import launch
+from skewbench.launch import processors
 from skewbench.spinner import Spinner
 
 PATH = click.Path(path_type=Path, readable=False)
@@ -72,7 +72,7 @@ def prepare(folder: Path, out: Path, size: int, resize: int | None, threads: int
     from skewbench.data import prepare as preparing  # loads Pillow and h5py
 
     resize = size if resize is None else resize
-    threads = launch.pool_size() if threads is None else threads
+    threads = processors.pool_size() if threads is None else threads
     for name, value, minimum in (("size", size, 1), ("resize", resize, size), ("threads", threads, 1)):
         if not minimum <= value <= MAX_OPTION_VALUE:
             raise Error(f"--{name} must be between {minimum} and {MAX_OPTION_VALUE}, not {value}")

@@ -11,7 +11,7 @@ import click
 
 from skewbench import atomic_file, paths
 from skewbench.commands import shared
-from skewbench.launch import launch
+from skewbench.launch import processors
 from skewbench.launch.progress import duration, say
 from skewbench.leaderboard import replay, rules_file, scoring, training
 from skewbench.leaderboard.plan import Plan, Request, make_plan
@@ -86,7 +86,7 @@ def command(**options: Any) -> None:
 
 def _trained_runs(plan: Plan, request: Request) -> list[LeaderboardRuns] | None:
     """Sets the plan's targets, and trains the missing runs. Returns None if --dry-run leaves some missing."""
-    runner = Runner(Settings(request.jobs or launch.pool_size(), again="", store=request.store))
+    runner = Runner(Settings(request.jobs or processors.pool_size(), again="", store=request.store))
     if request.find_target:
         groups = plan.target_runs()
         return groups if _train(runner, groups, request.dry_run) else None
@@ -135,7 +135,7 @@ def _train(
 
 
 def _print_estimate(trials: list[training.Trial], runner: Runner) -> None:
-    parallel = min(len(trials), runner.settings.jobs or 1, launch.cores())
+    parallel = min(len(trials), runner.settings.jobs or 1, processors.cores())
     seconds = training.core_seconds(trials) / parallel
     say(f"Runs to train: {len(trials)}, {parallel} at a time.")
     say(f"Their full sample budgets would take roughly {duration(seconds)}.")

@@ -19,7 +19,8 @@ import click
 
 from skewbench import Error, file_names, paths
 from skewbench.commands.shared import RANKS, ProgramCommand, error_text
-from skewbench.launch import launch, progress
+from skewbench.launch import cleanup, foreground, launch, mpi_launcher, processors, progress, signals
+from skewbench.option_values import option_value
 from skewbench.sweep.driver import KEPT_LINES, first_cause
 
 DEFAULT_FOLDER = paths.WORK / "results/runs/train"
@@ -88,12 +89,12 @@ def worker_count(case: str) -> int:
 def plan(case: str, options: Sequence[str], ranks: int | None, dry_run: bool) -> Launch:
     """Builds the launch command."""
     program = driver()
-    threads = int(launch.option_value(options, "--threads") or 1)
+    threads = int(option_value(options, "--threads") or 1)
     on_device = "device=cuda" in case.split("/")
     if ranks is None:
-        ranks = min(launch.default_ranks(on_device, threads), worker_count(case))
-    fills_machine = ranks * threads >= launch.cores()
-    launcher = launch.find_launcher(program, starts_now=not dry_run)
+        ranks = min(processors.default_ranks(on_device, threads), worker_count(case))
+    fills_machine = ranks * threads >= processors.cores()
+    launcher = mpi_launcher.find_launcher(program, starts_now=not dry_run)
     return Launch(launcher.start([program, *options], ranks, bind=fills_machine, threads=threads), on_device)
 
 
@@ -105,7 +106,7 @@ class Training:
         self.stop_requested = False
         self._hides_rank_states = False
         self._errors: deque[str] = deque(maxlen=KEPT_LINES)
-        launch.catch_signals()
+        cleanup.catch_signals()
         signal.signal(signal.SIGUSR1, self._request_stop)
 
     def run(self, planned: Launch) -> int:
@@ -123,7 +124,7 @@ class Training:
         try:
             signal.signal(signal.SIGTSTP, self._suspend)
             if self.stop_requested:
-                launch.request_checkpoint(self.process)
+                signals.request_checkpoint(self.process)
             self._forward_errors()
             code = self.process.wait()
             output.join()
@@ -132,8 +133,8 @@ class Training:
             output.join(5)
             raise
         finally:
-            launch.catch_signals(signal.SIG_IGN)
-            launch.end(self.process)
+            cleanup.catch_signals(signal.SIG_IGN)
+            signals.end(self.process)
         if code != 0 and not self.stop_requested:
             self._print_cause()
         if code >= 0:
@@ -146,13 +147,13 @@ class Training:
     def _stop(self, is_ctrl_c: bool) -> None:
         """Lets the ranks save a checkpoint. They also report their state, which is the diagnosis of a hung run."""
         assert self.process
-        launch.catch_signals(signal.SIG_IGN)
+        cleanup.catch_signals(signal.SIG_IGN)
         self.stop_requested = True
         self._hides_rank_states = is_ctrl_c
         forwarder = threading.Thread(target=self._forward_errors, daemon=True)
         forwarder.start()
-        launch.stop_with_checkpoint(self.process)
-        launch.end(self.process)
+        signals.stop_with_checkpoint(self.process)
+        signals.end(self.process)
         forwarder.join(5)
         if is_ctrl_c:
             progress.write(f"\n{INTERRUPTED}\n", sys.stderr)
@@ -164,12 +165,12 @@ class Training:
 
     def _suspend(self, *_: object) -> None:
         if self.process is not None:
-            launch.suspend(self.process)
+            signals.suspend(self.process)
 
     def _request_stop(self, *_: object) -> None:
         self.stop_requested = True
         if self.process is not None:
-            launch.request_checkpoint(self.process)
+            signals.request_checkpoint(self.process)
 
     def _forward_output(self) -> None:
         """Copies the run's stdout to a pipe, and stops the run with a checkpoint if the reader exits.
@@ -186,7 +187,7 @@ class Training:
         """Copies the run's stderr, without the launcher's report on the exit code after an error or a stop."""
         assert self.process and self.process.stderr
         hide_launcher = False
-        for line in launch.watch(self.process, self.process.stderr):
+        for line in foreground.watch(self.process, self.process.stderr):
             self._errors.append(line)
             from_driver = line.startswith("train: ")
             if from_driver or (self.stop_requested and line.startswith("-----")):
@@ -228,16 +229,16 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
 
     training = None if dry_run else Training()
     case = resolve_case(options)
-    sets_workers = launch.option_value(options, "--workers") or launch.option_value(options, "--case")
+    sets_workers = option_value(options, "--workers") or option_value(options, "--case")
     if ranks and ranks > worker_count(case) and not sets_workers:
         click.echo(f"Chosen: --workers {ranks}, one for each rank.", err=True)
         options = [*options, "--workers", str(ranks)]
         case = resolve_case(options)
     folder = None
-    if launch.option_value(options, "--time-on"):
+    if option_value(options, "--time-on"):
         ranks = ranks or 1
-    elif not launch.option_value(options, "--out"):
-        folder = unused_folder(f"{case} {launch.option_value(options, '--variant')}".strip())
+    elif not option_value(options, "--out"):
+        folder = unused_folder(f"{case} {option_value(options, '--variant')}".strip())
         options = ["--out", f"{os.path.relpath(folder)}/", *options]
     planned = plan(case, options, ranks, dry_run)
     if training is None:
@@ -248,7 +249,7 @@ def command(ranks: int | None, dry_run: bool, options: Sequence[str]) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         if folder != DEFAULT_FOLDER:
             progress.say(f"Chosen: --out {os.path.relpath(folder)}/, because this case has run before.")
-    out = launch.option_value(options, "--out")
-    if out.endswith("/") and not launch.option_value(options, "--variant"):
+    out = option_value(options, "--out")
+    if out.endswith("/") and not option_value(options, "--variant"):
         suggest_extending_runs(case, Path(out))
     sys.exit(training.run(planned))

@@ -9,9 +9,12 @@ import functools
 import os
 import re
 import shutil
+import signal
 import subprocess
+import sys
 import tempfile
 import uuid
+from collections.abc import Callable
 from pathlib import Path
 
 from skewbench import Error
@@ -101,3 +104,14 @@ def process_folder(*preferred: str) -> str:
     os.write(pipe, f"{folder}\n".encode())
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     return folder
+
+
+def _exit_on_signal(number: int, _frame: object) -> None:
+    sys.exit(128 + number)
+
+
+def catch_signals(handler: Callable | signal.Handlers = _exit_on_signal) -> None:
+    """Installs `handler` for the signals that ask a job to stop. SIGHUP stays ignored under nohup."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, handler)

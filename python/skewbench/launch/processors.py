@@ -1,4 +1,4 @@
-"""Counts the cores and GPUs that this process may use. Import these functions from launch.py."""
+"""Counts the cores and GPUs that this process may use."""
 
 from __future__ import annotations
 

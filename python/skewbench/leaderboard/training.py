@@ -14,7 +14,7 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error, paths
-from skewbench.launch import launch
+from skewbench.launch import launch, processors
 from skewbench.leaderboard import replay, scoring
 from skewbench.leaderboard.rules_file import Entry, Rules, Target, Workload, leaderboard_entries, setting_text
 from skewbench.report import cost_range
@@ -225,7 +225,7 @@ def core_seconds(trials: list[Trial]) -> float:
     probes: dict[tuple[str, str, str], Case] = {}
     for trial in trials:
         probes.setdefault((trial.entry.name, trial.case.config["model"], trial.case.config["workers"]), trial.case)
-    with Spinner("Estimating the time to train") as spinner, ThreadPoolExecutor(launch.pool_size()) as pool:
+    with Spinner("Estimating the time to train") as spinner, ThreadPoolExecutor(processors.pool_size()) as pool:
         costs = dict(zip(probes, spinner.over(pool.map(_probe, probes.values()), len(probes))))
     seconds = 0.0
     for trial in trials:
@@ -320,6 +320,6 @@ def _simulate(
         for timed, earliest, seconds in zip(successful, times[::2], times[1::2]):
             timed.earliest[network], timed.seconds[network] = earliest, seconds
 
-    with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(launch.pool_size()) as pool:
+    with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(processors.pool_size()) as pool:
         list(spinner.over(pool.map(time_on, networks), len(networks)))
     return scoring.WorkloadResult(workload, networks, list(entries.values()), rules)

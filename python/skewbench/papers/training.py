@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 
 from skewbench import Error
-from skewbench.launch import launch
+from skewbench.launch import processors
 from skewbench.launch.progress import say
 from skewbench.papers import costs, tables
 from skewbench.papers.published import PublishedTable
@@ -27,7 +27,7 @@ def table_parts(
     # The driver is not asked, since naming a case may need a dataset that is of no use without the GPU.
     devices = {str(options.get("device")).lower() for file in files for options in file.stated_cases()}
     wants_gpu = bool(devices & {"cuda", "gpu"})
-    if wants_gpu and needs_gpu_here and not launch.gpus():
+    if wants_gpu and needs_gpu_here and not processors.gpus():
         raise Error(
             f"{name} is set up for a GPU, and this machine has none.\n"
             "  --smoke            runs a smoke test of the table\n"

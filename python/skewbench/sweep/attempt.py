@@ -15,7 +15,7 @@ import time
 from collections import deque
 from pathlib import Path
 
-from skewbench.launch import launch
+from skewbench.launch import cleanup, foreground, launch, signals
 from skewbench.paths import WORK
 from skewbench.results import liveness
 from skewbench.sweep import driver
@@ -38,7 +38,7 @@ class Attempt:
         self._log = open(log, "ab", buffering=0)
 
         # Concurrent launchers would race for a shared session folder.
-        own_folder = launch.process_folder("/dev/shm")
+        own_folder = cleanup.process_folder("/dev/shm")
         self._session_folder = tempfile.mkdtemp(dir=own_folder)
         places = {name: self._session_folder for name in launch.PLACES if environment.get(name) == own_folder}
         self.process = launch.start_training(
@@ -67,7 +67,7 @@ class Attempt:
         for them, and their times vanish from /proc. So this returns the highest total that it has seen.
         """
         launcher = self.process.pid
-        descendants = sorted(set(launch.session_members(launcher)) - {launcher})
+        descendants = sorted(set(signals.session_members(launcher)) - {launcher})
         ticks = 0
         for member in [launcher, *descendants]:  # parents first, or a rank that ends meanwhile would count twice
             with contextlib.suppress(OSError):
@@ -78,7 +78,7 @@ class Attempt:
 
     def end(self) -> None:
         """Stops whatever is left of the processes, and reads the rest of their output."""
-        launch.end(self.process)
+        signals.end(self.process)
         self._reader.join(5)
         shutil.rmtree(self._session_folder, ignore_errors=True)
 
@@ -103,7 +103,7 @@ class Attempt:
         assert self.process.stdout
         with self.process.stdout as output:
             lines = (raw.decode(errors="replace") for raw in output)
-            for line in map(str.rstrip, launch.watch(self.process, lines)):
+            for line in map(str.rstrip, foreground.watch(self.process, lines)):
                 self._write(line)
                 self.has_resumed |= line.startswith("resuming after step")
                 progress = driver.PROGRESS_LINE.match(line)

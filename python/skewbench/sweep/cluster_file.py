@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.launch import launch
+from skewbench.launch import mpi_launcher
 from skewbench.launch.progress import note, say
 from skewbench.limits import MAX_RANKS
 from skewbench.names import unknown
@@ -133,17 +133,17 @@ class Cluster:
         lines.append(f"cd {work} || exit")
         return script_text(lines)
 
-    def find_launcher(self, program: Path) -> launch.Launcher:
+    def find_launcher(self, program: Path) -> mpi_launcher.Launcher:
         """Returns the launcher with which a job starts `program`. Raises Error."""
         if not program.exists():  # a dry run: the build for these nodes will link the same MPI
             program = BUILD / "bin" / program.name
         words = self._auto_launcher(program) if self.launcher == "auto" else _words(self.launcher, "'launcher'")
         if not words:
             raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
-        if Path(words[0]).name == launch.SRUN:
-            return launch.Launcher(words, launch.SRUN)
+        if Path(words[0]).name == mpi_launcher.SRUN:
+            return mpi_launcher.Launcher(words, mpi_launcher.SRUN)
         is_chosen = self.launcher != "auto" or bool(os.environ.get("MPIRUN"))
-        return launch.Launcher(words, launch.mpi_library(program), is_optional=not is_chosen)
+        return mpi_launcher.Launcher(words, mpi_launcher.mpi_library(program), is_optional=not is_chosen)
 
     def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
         """Returns the launcher with its options, or nothing for a single rank that needs none."""
@@ -152,9 +152,11 @@ class Cluster:
     def _auto_launcher(self, program: Path) -> list[str]:
         """Returns the mpirun of the program's MPI library, or srun if it has none."""
         with contextlib.suppress(Error):  # it may be installed only on the compute nodes
-            found = launch.find_launcher(program, starts_now=False)
-            needs_path = launch.mpi_library(program) and not self.modules  # the job's PATH may begin with another MPI
-            if found.kind == launch.SRUN or needs_path:
+            found = mpi_launcher.find_launcher(program, starts_now=False)
+            needs_path = (
+                mpi_launcher.mpi_library(program) and not self.modules
+            )  # the job's PATH may begin with another MPI
+            if found.kind == mpi_launcher.SRUN or needs_path:
                 return found.command
         return ["mpirun"]
 

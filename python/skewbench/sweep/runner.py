@@ -21,7 +21,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from skewbench import Error, atomic_file, paths
-from skewbench.launch import launch, repository
+from skewbench.launch import cleanup, launch, mpi_launcher, processors, repository, signals
 from skewbench.launch.progress import Bars, duration, say
 from skewbench.names import first_few
 from skewbench.results.outcome import Outcome, state_text
@@ -155,7 +155,7 @@ class Runner:
         self._check_gpus(tasks)
         if self.settings.store and tasks and not self._driver_copy:
             self._driver_copy = copy_driver()
-        launch.catch_signals(self._note_signal)
+        cleanup.catch_signals(self._note_signal)
         _note_checkpoints(tasks)
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
         self._last_line = self._began
@@ -193,8 +193,8 @@ class Runner:
 
     def _check_gpus(self, tasks: list[Task]) -> None:
         jobs = self.settings.jobs or 1
-        if jobs > 1 and any(task.case.on_device for task in tasks) and 0 < launch.gpus() < jobs:
-            raise Error(f"--jobs {jobs} needs a GPU for each job, but only {launch.gpus()} can be seen")
+        if jobs > 1 and any(task.case.on_device for task in tasks) and 0 < processors.gpus() < jobs:
+            raise Error(f"--jobs {jobs} needs a GPU for each job, but only {processors.gpus()} can be seen")
 
     def _parallel_jobs(self, task: Task) -> int:
         """Returns the number of equal slots into which the machine is divided while this task runs."""
@@ -205,7 +205,7 @@ class Runner:
         if not task.case.on_device:
             return 1
         ranks = task.case.ranks or self.settings.ranks or task.ranks or 1
-        return max(1, launch.gpus() // ranks)
+        return max(1, processors.gpus() // ranks)
 
     def _command(self, task: Task, slot: int, dry_run: bool = False) -> list[str]:
         """Returns the launch command. Only a case that has all cores to itself is pinned to them."""
@@ -217,20 +217,20 @@ class Runner:
             case.options = {"if-changed": "restart"} | case.options
         parallel_jobs = self._parallel_jobs(task)
         threads = int(case.options.get("threads") or 1)
-        available = launch.default_ranks(case.on_device, threads)
+        available = processors.default_ranks(case.on_device, threads)
         ranks_per_job = max(1, available // parallel_jobs)
         default = task.ranks or (1 if case.on_device else ranks_per_job)
         if parallel_jobs > 1:
             default = min(default, ranks_per_job)
         ranks = case.ranks or min(self.settings.ranks or default, int(case.config["workers"]))
-        bind = parallel_jobs == 1 and ranks * threads >= launch.cores()
+        bind = parallel_jobs == 1 and ranks * threads >= processors.cores()
         program = case.program(task.folder)
         if case.on_device and parallel_jobs > 1:
             visible = os.environ.get("CUDA_VISIBLE_DEVICES")
             devices = visible.split(",") if visible else list(map(str, range(available)))
             own_devices = ",".join(devices[slot * ranks_per_job : (slot + 1) * ranks_per_job])
             program = ["env", f"CUDA_VISIBLE_DEVICES={own_devices}", *program]  # srun would overwrite an outer value
-        launcher = launch.find_launcher(case.train_for_launcher(dry_run), starts_now=not dry_run)
+        launcher = mpi_launcher.find_launcher(case.train_for_launcher(dry_run), starts_now=not dry_run)
         return launcher.start(program, ranks, bind, threads)
 
     def _work(self, bars: Bars) -> None:
@@ -259,14 +259,14 @@ class Runner:
         with contextlib.suppress(KeyboardInterrupt):  # a second one in run_embedded() skips the checkpoint
             for job in saving:
                 if not job.attempt.has_exited():
-                    launch.request_checkpoint(job.attempt.process)
+                    signals.request_checkpoint(job.attempt.process)
             self._wait_for_checkpoints(saving)
         self._save_costs()
         while self._jobs:
             self._collect(self._jobs.popitem()[1])
 
     def _wait_for_checkpoints(self, jobs: list[RunningTask]) -> None:
-        """Waits until the jobs are over, but not beyond launch.CHECKPOINT_TIMEOUT or a Ctrl-C that follows the notice.
+        """Waits until the jobs are over, but not beyond signals.CHECKPOINT_TIMEOUT or a Ctrl-C that follows the notice.
 
         An earlier Ctrl-C does not count, because a wrapper such as `timeout` may pass on the first one twice.
         """
@@ -274,15 +274,15 @@ class Runner:
         is_announced = False
         while not all(map(self._is_over, jobs)):
             waited = time.monotonic() - began
-            if waited > launch.CHECKPOINT_TIMEOUT or (is_announced and self._has_seen_ctrl_c):
+            if waited > signals.CHECKPOINT_TIMEOUT or (is_announced and self._has_seen_ctrl_c):
                 break
-            if waited > launch.NOTICE_DELAY and not is_announced:
+            if waited > signals.NOTICE_DELAY and not is_announced:
                 is_announced = True
                 self._has_seen_ctrl_c = False
                 # Not to stdout: the first Ctrl-C has also ended a `tee` that reads it.
-                say(launch.WAIT_NOTICE, sys.stderr)
+                say(signals.WAIT_NOTICE, sys.stderr)
                 for job in jobs:
-                    launch.terminate_ranks(job.attempt.process)  # this ends a hung run, with its diagnosis
+                    signals.terminate_ranks(job.attempt.process)  # this ends a hung run, with its diagnosis
             self._save_costs()
             time.sleep(0.2)
         for job in jobs:
@@ -437,7 +437,7 @@ def archive(result: Path) -> Path:
 
 def copy_driver() -> Path:
     """Returns a build folder that lasts as long as this process, and that neither a rebuild nor a commit changes."""
-    build = Path(tempfile.mkdtemp(dir=launch.process_folder()))
+    build = Path(tempfile.mkdtemp(dir=cleanup.process_folder()))
     revision = repository.driver_revision(repository.copy_build(paths.program("train"), build))
     (build / "bin/revision").write_text(f"{revision} no\n")  # the driver reads this instead of asking git
     return build

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 from skewbench.bench import comm_results
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
 from tests.fixture import BUILD, FolderTest
 
 PROGRAM = BUILD / "bin/comm_bench"
@@ -20,7 +20,7 @@ class BenchCommTest(FolderTest):
         codes = self.folder / "codes"
         codes.unlink(missing_ok=True)
         script = f"{before}\n{shlex.join([str(PROGRAM), *options])}; echo $? >>{shlex.quote(str(codes))}"
-        command = launch.find_launcher(PROGRAM).start(["bash", "-c", script], ranks, bind=False)
+        command = mpi_launcher.find_launcher(PROGRAM).start(["bash", "-c", script], ranks, bind=False)
         done = subprocess.run(
             command,
             cwd=self.folder,

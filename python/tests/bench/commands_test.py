@@ -11,7 +11,7 @@ import pytest
 
 from skewbench.bench import codec_costs, comm_results, compute, pytorch
 from skewbench.bench.target import Target
-from skewbench.launch import launch
+from skewbench.launch import foreground, mpi_launcher
 from skewbench.paths import BUILD
 from tests.fixture import capture, write_file
 from tools.testing import run_skewbench
@@ -91,7 +91,7 @@ def test_a_full_disk_frees_the_name_and_keeps_whole_rows(tmp_path, fits):
         line = shlex.join(map(str, [BUILD / "bin/comm_bench", *ONE_ROW, "--sizes", sizes, "--out", out]))
         return capture(["sh", "-c", f"trap '' XFSZ; exec prlimit --fsize={limit} {line}"], cwd=tmp_path)
 
-    if launch.mpi_library(BUILD / "bin/comm_bench") != launch.OPENMPI:
+    if mpi_launcher.mpi_library(BUILD / "bin/comm_bench") != mpi_launcher.OPENMPI:
         pytest.skip("MPICH's shared memory needs larger files")
     assert run("unlimited", "one", "4")[0] == 0
     limit = (tmp_path / "one.h5").stat().st_size + (1000 if fits else -1000)
@@ -295,7 +295,7 @@ def test_mpi_and_nccl_are_verified_on_emulated_gpus(tmp_path):
     )
     operations = "--operations=gossip,gossip:sign,relay_sum,all_reduce,all_reduce_library"
     command = [program, *options.split(), operations, f"--out={tmp_path}/rows"]
-    assert launch.run(launch.find_launcher(program).start(command, 2, bind=False)) == 0
+    assert foreground.run(mpi_launcher.find_launcher(program).start(command, 2, bind=False)) == 0
     result = comm_results.read(tmp_path / "rows.h5")
     assert [comm_results.has_times(row) for row in result.rows] == 20 * [True]
     labels = [

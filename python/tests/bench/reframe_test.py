@@ -9,7 +9,7 @@ import sys
 import unittest
 from pathlib import Path
 
-from skewbench.launch import launch
+from skewbench.launch import processors
 from skewbench.paths import ROOT
 from tests.fixture import BUILD, FolderTest, capture
 from tools import slurm_on_host
@@ -72,7 +72,7 @@ class ReframeTest(FolderTest):
         )
         self.assertGreater(min(value for value, _ in figures.values()), 0, output)
 
-    @unittest.skipIf(launch.cores() < 2, "the benchmarks need two cores")
+    @unittest.skipIf(processors.cores() < 2, "the benchmarks need two cores")
     def test_on_this_host_a_missed_reference_is_a_failure(self):
         references = {"comm_bench": {"latency": (1, None, 1e6)}, "bench_train": {"lenet/group": (1e9, -0.1, None)}}
         code, output = self.check("host:cores", os.environ, extras=references, features=["gpu"])

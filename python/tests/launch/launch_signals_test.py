@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from skewbench.launch import launch
+from skewbench.launch import mpi_launcher, signals
 from tests.fixture import wait_for, write_file
 from tests.train.helpers import ENDLESS, SECONDS, words
 from tests.train.helpers import TRAIN as DRIVER
@@ -133,7 +133,7 @@ def test_one_rank_listens_on_nothing_and_obeys_signals(commands, way, number, co
             "driver": [DRIVER, *words(ENDLESS), "--out", "x.h5"],
         }[way]
     process = commands.start(*line)
-    processes = launch.processes()
+    processes = signals.processes()
     names = {processes[pid].name for pid in commands.states() if pid in processes}
     assert "train" in names and not any(name.startswith(("mpi", "orte", "prte", "hydra")) for name in names)
     assert listening_addresses(commands.states()) == []
@@ -141,14 +141,14 @@ def test_one_rank_listens_on_nothing_and_obeys_signals(commands, way, number, co
 
 
 def test_ranks_on_one_host_use_tcp_only_on_request(commands):
-    if launch.mpi_library(DRIVER) != launch.OPENMPI:
+    if mpi_launcher.mpi_library(DRIVER) != mpi_launcher.OPENMPI:
         pytest.skip("the ranks of MPICH inherit the launcher's socket")
     for name, choice in (("default", []), ("tcp", ["OMPI_MCA_btl=self,tcp", "OMPI_MCA_btl_tcp_if_include=lo"])):
-        line = launch.find_launcher(DRIVER).start([DRIVER, *words(ENDLESS), "--out", f"{name}.h5"], 2, bind=False)
+        line = mpi_launcher.find_launcher(DRIVER).start([DRIVER, *words(ENDLESS), "--out", f"{name}.h5"], 2, bind=False)
         running = commands.folder / f"{name}.running.txt"
         process = commands.start("setsid", "env", *choice, *line, until=running.exists)
-        addresses = listening_addresses(launch.local_ranks(process.pid))
-        launch.end(process)
+        addresses = listening_addresses(signals.local_ranks(process.pid))
+        signals.end(process)
         assert any(address.startswith("tcp") for address in addresses) == bool(choice), addresses
 
 
@@ -159,12 +159,12 @@ def test_sigterm_saves_a_checkpoint(commands):
 @pytest.mark.parametrize("is_sweep", [False, True])
 def test_sigterm_to_all_processes_leaves_time_for_a_long_step(commands, is_sweep):
     process = commands.start(*([*SKEWBENCH, "sweep", "run", commands.sweep()] if is_sweep else TRAIN))
-    (launcher,) = (pid for pid, entry in launch.processes().items() if entry.parent == process.pid)
-    ranks = launch.local_ranks(launcher)
-    launch.send_signal(signal.SIGTERM, set(commands.states()) - {process.pid, *ranks})
+    (launcher,) = (pid for pid, entry in signals.processes().items() if entry.parent == process.pid)
+    ranks = signals.local_ranks(launcher)
+    signals.send_signal(signal.SIGTERM, set(commands.states()) - {process.pid, *ranks})
     time.sleep(3)  # stands for the step; a terminated mpirun would kill the ranks within 2 s
-    assert ranks and launch.local_ranks(launcher) == ranks
-    launch.send_signal(signal.SIGTERM, ranks)
+    assert ranks and signals.local_ranks(launcher) == ranks
+    signals.send_signal(signal.SIGTERM, ranks)
     commands.assert_ends(process, signal.SIGTERM, 128 + signal.SIGTERM)
 
 

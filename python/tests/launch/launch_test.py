@@ -15,7 +15,7 @@ import h5py
 
 from skewbench import Error
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch, mpi_launcher
+from skewbench.launch import cleanup, launch, mpi_launcher, processors
 from skewbench.sweep.cluster_file import Cluster
 from tests.fixture import ROOT, FolderTest, write_file
 from tests.train.helpers import COMMAND, SECONDS, SMALL, TRAIN, words
@@ -78,13 +78,13 @@ class Machines(FolderTest):
 
     def test_a_slurm_task_runs_on_the_cores_of_its_allocation(self):
         self.assert_one_core(**ONE_TASK, SLURM_CPUS_PER_TASK="1", SLURM_JOB_CPUS_PER_NODE="1")
-        if launch.cores() > 1:
+        if processors.cores() > 1:
             self.assertEqual(
                 self.train(**ONE_TASK, SLURM_CPUS_PER_TASK="2", SLURM_JOB_CPUS_PER_NODE="2"), ("2", "2", "no")
             )
 
     def test_a_job_step_on_a_node_whose_name_is_not_its_host_name(self):
-        if launch.mpi_library(TRAIN) != launch.OPENMPI:
+        if mpi_launcher.mpi_library(TRAIN) != mpi_launcher.OPENMPI:
             self.skipTest("only Open MPI is kept from starting a job step")
         step = {"SLURM_NODELIST": "alias", "SLURMD_NODENAME": "alias", "SLURM_STEP_NUM_TASKS": "4", "SLURM_PROCID": "0"}
         self.train("--ranks", "2", **ONE_TASK | step)
@@ -104,14 +104,14 @@ class Machines(FolderTest):
     def test_binding_does_not_escape_taskset(self):
         self.addCleanup(os.sched_setaffinity, 0, CPUS)
         os.sched_setaffinity(0, CPUS[-1:])
-        command = launch.find_launcher(TRAIN).start(["grep", "Cpus_allowed_list", "/proc/self/status"], 1)
+        command = mpi_launcher.find_launcher(TRAIN).start(["grep", "Cpus_allowed_list", "/proc/self/status"], 1)
         self.assertEqual(
             subprocess.check_output(command, env=launch.environment(), text=True).split()[-1], str(CPUS[-1])
         )
         self.assert_one_core()
 
     def test_a_small_dev_shm_and_an_awkward_tmpdir_are_avoided(self):
-        if launch.mpi_library(TRAIN) != launch.OPENMPI:
+        if mpi_launcher.mpi_library(TRAIN) != mpi_launcher.OPENMPI:
             self.skipTest("only Open MPI can keep its shared memory elsewhere")
         small = self.with_mounts("mount -t tmpfs -o size=64k none /dev/shm")
         (awkward := self.folder / ("a long name, " * 10)).mkdir()
@@ -171,7 +171,7 @@ class Machines(FolderTest):
         self.assertEqual(launched("0,2,5", "train", "--device", "cuda"), "3 any")
         self.assertEqual(launched("", "train", "--device", "cuda"), "1 any")
         self.assertEqual(launched("0,1,2,3,4", "train", "--device=cuda", "--workers", "4"), "4 any")
-        self.assertEqual(launched("0,2,5", "train", "--workers", "16"), f"{min(16, launch.cores())} ob1")
+        self.assertEqual(launched("0,2,5", "train", "--workers", "16"), f"{min(16, processors.cores())} ob1")
         self.assertEqual(launched("0,1,2,3,4", "sweep", "run", self.folder / "gpu.toml"), "1 any")
         self.assertEqual(launched("0,2,5", "bench", "comm", "--memory", "host,device"), "3 any")
 
@@ -181,7 +181,7 @@ class Leftovers(unittest.TestCase):
 
     def make_folder(self, then="pass", prefix=()):
         """Makes a process folder in another process, which `then` goes on. Returns that process and the folder."""
-        code = f"from {launch.__name__} import process_folder; print(process_folder('/dev/shm'), flush=True); {then}"
+        code = f"from {cleanup.__name__} import process_folder; print(process_folder('/dev/shm'), flush=True); {then}"
         process = subprocess.Popen(
             [*prefix, sys.executable, "-c", code], cwd=ROOT, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )
@@ -209,7 +209,9 @@ class Choices(unittest.TestCase):
                 mock.patch.multiple("skewbench.launch.mpi_launcher", cores=lambda: 4, owns_cpuset=lambda: True),
                 mock.patch.dict(os.environ, clear=True),
             ):
-                return " ".join(launch.Launcher(["mpirun", *own], launch.OPENMPI).start([], **how)[3 + len(own) :])
+                return " ".join(
+                    mpi_launcher.Launcher(["mpirun", *own], mpi_launcher.OPENMPI).start([], **how)[3 + len(own) :]
+                )
 
         self.assertEqual(options(ranks=4), "--oversubscribe --bind-to core")
         self.assertEqual(options(ranks=2, threads=2), "--oversubscribe --map-by slot:PE=2 --bind-to core")
@@ -220,7 +222,7 @@ class Choices(unittest.TestCase):
     def test_a_job_script_respects_a_module_that_forbids_oversubscription(self):
         with (
             tempfile.TemporaryDirectory() as prefix,
-            mock.patch.object(launch, "mpi_library", lambda _: launch.OPENMPI),
+            mock.patch.object(mpi_launcher, "mpi_library", lambda _: mpi_launcher.OPENMPI),
         ):
             cluster = Cluster(launcher=f"{prefix}/bin/mpirun")
             self.assertIn("--oversubscribe", cluster.launch_prefix(TRAIN, 2))
@@ -229,27 +231,29 @@ class Choices(unittest.TestCase):
 
     def test_each_launcher_binds_threads_in_its_own_words(self):
         def options(kind, *own):
-            return " ".join(launch.Launcher(["mpiexec", *own], kind).job_prefix(2, "core", 4, False)[1 + len(own) :])
+            return " ".join(
+                mpi_launcher.Launcher(["mpiexec", *own], kind).job_prefix(2, "core", 4, False)[1 + len(own) :]
+            )
 
-        self.assertEqual(options(launch.MPICH), "-np 2 --bind-to core:4")
-        self.assertEqual(options(launch.MPICH, "-bind-to", "numa"), "-np 2")
+        self.assertEqual(options(mpi_launcher.MPICH), "-np 2 --bind-to core:4")
+        self.assertEqual(options(mpi_launcher.MPICH, "-bind-to", "numa"), "-np 2")
         self.assertEqual(options(None), "-np 2 --bind-to none")
-        self.assertEqual(options(launch.SRUN), "--ntasks=2 --cpu-bind=cores --cpus-per-task=4")
+        self.assertEqual(options(mpi_launcher.SRUN), "--ntasks=2 --cpu-bind=cores --cpus-per-task=4")
         self.assertEqual(
-            options(launch.OPENMPI, "--oversubscribe"), "-np 2 --map-by slot:PE=4 --bind-to core:overload-allowed"
+            options(mpi_launcher.OPENMPI, "--oversubscribe"), "-np 2 --map-by slot:PE=4 --bind-to core:overload-allowed"
         )
 
     def test_one_rank_needs_a_launcher_only_on_request_or_to_reach_its_node(self):
         def is_direct(**variables):
             with mock.patch.dict(os.environ, {"PATH": os.environ["PATH"], **variables}, clear=True):
-                return launch.find_launcher(TRAIN).start([TRAIN], 1) == [str(TRAIN)]
+                return mpi_launcher.find_launcher(TRAIN).start([TRAIN], 1) == [str(TRAIN)]
 
         elsewhere = ONE_TASK | {"SLURM_NODELIST": "n[1-2]"}
         self.assertTrue(is_direct())
         self.assertTrue(is_direct(**ONE_TASK))
         self.assertTrue(is_direct(**elsewhere, SLURMD_NODENAME="n1"))
         self.assertFalse(is_direct(**elsewhere))
-        self.assertFalse(is_direct(MPIRUN=shlex.join(launch.find_launcher(TRAIN).command)))
+        self.assertFalse(is_direct(MPIRUN=shlex.join(mpi_launcher.find_launcher(TRAIN).command)))
 
     def test_srun_is_chosen_in_jobs_if_the_library_has_no_mpirun(self):
         def chosen(library, banner, **variables):
@@ -261,7 +265,7 @@ class Choices(unittest.TestCase):
             ):
                 self.assertEqual(Cluster(launcher="mpirun").launch_prefix(TRAIN, 2)[0], "mpirun")
                 in_script = Cluster(modules=["mpi"]).launch_prefix(TRAIN, 2)[0]
-                return in_script, " ".join(launch.find_launcher(TRAIN).start([], 2, bind=False))
+                return in_script, " ".join(mpi_launcher.find_launcher(TRAIN).start([], 2, bind=False))
 
         srun = ("srun", "srun --ntasks 2 --overlap --cpus-per-task=1 --cpu-bind=none")
         self.assertEqual(chosen("libmpi.so.12", "HYDRA", **ONE_TASK), ("mpirun", "mpirun -np 2"))
@@ -272,13 +276,13 @@ class Choices(unittest.TestCase):
 
     def test_full_temporary_folders_are_an_error(self):
         with mock.patch.object(shutil, "disk_usage", lambda _: mock.Mock(free=8 << 20)):
-            self.assertRaisesRegex(Error, "none of /dev/shm, .* set TMPDIR", launch.temporary_base, "/dev/shm")
+            self.assertRaisesRegex(Error, "none of /dev/shm, .* set TMPDIR", cleanup.temporary_base, "/dev/shm")
 
     def quota(self, groups, files):
         with tempfile.TemporaryDirectory() as folder:
             for name, text in {"groups": groups, **files}.items():
                 write_file(Path(folder) / name, text)
-            return launch.cpu_quota(f"{folder}/groups", folder)
+            return processors.cpu_quota(f"{folder}/groups", folder)
 
     def test_a_quota_is_found_in_both_versions_of_control_groups(self):
         second = {"cpu.max": "max 100000", "job/cpu.max": "50000 100000", "job/step/cpu.max": "max 100000"}

@@ -100,7 +100,7 @@ def test_a_case_that_has_not_begun_needs_only_the_time_after_its_checkpoint(
     if has_checkpoint:
         (tmp_path / f"earlier_words-{task.case.id}.step-750.checkpoint").touch()
     busy = runner.Runner(runner.Settings())
-    monkeypatch.setattr(runner.launch, "catch_signals", Mock())
+    monkeypatch.setattr(runner.cleanup, "catch_signals", Mock())
     monkeypatch.setattr(runner, "time", Mock(monotonic=lambda: 0))
     monkeypatch.setattr(busy, "_work", Mock())
     busy.run([task])

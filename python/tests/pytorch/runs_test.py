@@ -17,7 +17,7 @@ import pytest
 import torch
 
 import skewbench
-from skewbench.launch import launch
+from skewbench.launch import signals
 from skewbench.paths import ROOT
 from skewbench.pytorch import pickled_task
 from skewbench.results import results_file
@@ -252,7 +252,7 @@ def test_a_callback_observes_a_run_under_way_and_may_end_it(folder, monkeypatch)
 
 def processes_in(folder):
     found = []
-    for pid in launch.processes():
+    for pid in signals.processes():
         with contextlib.suppress(OSError):
             if Path(os.readlink(f"/proc/{pid}/cwd")) == folder:
                 found.append(pid)

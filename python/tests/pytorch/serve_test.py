@@ -12,7 +12,7 @@ import pytest
 
 from skewbench import Error
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import launch, signals
 from skewbench.paths import BUILD
 from skewbench.pytorch import rank, user_file
 from tests.fixture import TIMEOUT, capture, wait_for, write_file
@@ -43,9 +43,9 @@ class TaskTest(RunTest):
         """Returns the exit code and the output of a run, after all its processes have ended. It writes self.out."""
         self.out = out or self.folder / f"{os.urandom(4).hex()}.h5"
         process = self.start(options, ranks, self.out, [str(train)], env={**launch.environment(), **variables})
-        self.addCleanup(launch.end, process, 1)
+        self.addCleanup(signals.end, process, 1)
         output, _ = process.communicate(timeout=TIMEOUT)
-        wait_for(lambda: not launch.session_members(process.pid))
+        wait_for(lambda: not signals.session_members(process.pid))
         return process.returncode, output
 
     def passes(self, *arguments, **named):

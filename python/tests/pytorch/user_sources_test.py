@@ -11,7 +11,7 @@ import pytest
 
 import skewbench
 from skewbench import paths, user_sources
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
 from skewbench.pytorch import serve
 from skewbench.report.result_table import Grid
 from skewbench.results import outdated_tasks, results_file
@@ -111,7 +111,7 @@ def test_ranks_compare_modules_and_all_samples(project, file, text, message):
     train = paths.program("train")
     in_own_folder = ["sh", "-c", 'cd ${OMPI_COMM_WORLD_RANK:-$PMI_RANK} && exec "$0" "$@"', str(train)]
     options = "--task mine.py --batch 4 --workers 2 --epochs 2steps --out x.h5".split()
-    command = launch.find_launcher(train).start(in_own_folder + options, 2, bind=False)
+    command = mpi_launcher.find_launcher(train).start(in_own_folder + options, 2, bind=False)
     code, output = capture(command, env=launch.environment())
     assert code != 0 and re.search(message, " ".join(output.split())), output
 

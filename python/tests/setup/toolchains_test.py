@@ -16,7 +16,7 @@ import numpy as np
 import pytest
 
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import mpi_launcher, processors
 from skewbench.paths import BUILD, ROOT
 from tests.fixture import write_file
 
@@ -71,7 +71,7 @@ def check_training(call, build, folder):
     call(build / "bin/skewbench", "train", *CASE.split(), "--ranks", "2", "--out", "host.h5")
     emulated = build / "cuda_on_cpu/bin/train"
     command = [emulated, *CASE.split(), "--device", "cuda", "--out", "cuda.h5"]
-    call(*launch.find_launcher(emulated).start(command, ranks=1, bind=False), SKEWBENCH_CUDA_CHECKS="0")
+    call(*mpi_launcher.find_launcher(emulated).start(command, ranks=1, bind=False), SKEWBENCH_CUDA_CHECKS="0")
     for name in ("host.h5", "cuda.h5"):
         with h5py.File(folder / name) as got, h5py.File(folder / "expected.h5") as expected:
             np.testing.assert_allclose(got["loss"][-1], expected["loss"][-1], rtol=1e-3, equal_nan=False, err_msg=name)
@@ -96,7 +96,7 @@ def test_newest_toolchain(call, folder):
 def require_packages(*names):
     """Skips the test unless these Debian packages are installed."""
     for name in names:
-        if launch.cached_output("dpkg-query", "-Wf", "${db:Status-Status}", name) != "installed":
+        if processors.cached_output("dpkg-query", "-Wf", "${db:Status-Status}", name) != "installed":
             pytest.skip(f"needs Debian's packages {' '.join(names)}")
 
 
@@ -206,7 +206,7 @@ def test_arm_gives_the_results_of_x86(call, folder):
         pytest.skip("needs Debian on x86-64, whose package sources also serve arm64")
     build = Path(f"{BUILD}-arm")
     root = cross_compile(call, build)
-    launcher = launch.Launcher(["/usr/bin/mpirun.openmpi"], launch.OPENMPI)
+    launcher = mpi_launcher.Launcher(["/usr/bin/mpirun.openmpi"], mpi_launcher.OPENMPI)
 
     def emulate(processor, program, words):
         command = ["qemu-aarch64", "-cpu", processor, "-L", root, build / "bin" / program, *words.split()]

@@ -52,8 +52,8 @@ def stop(task, monkeypatch, capsys):
                 busy._note_signal(signals[attempt.seconds], None)
 
         monkeypatch.setattr(runner, "time", Mock(monotonic=lambda: attempt.seconds, sleep=pass_a_second))
-        monkeypatch.setattr(runner.launch, "request_checkpoint", Mock())
-        monkeypatch.setattr(runner.launch, "terminate_ranks", Mock())
+        monkeypatch.setattr(runner.signals, "request_checkpoint", Mock())
+        monkeypatch.setattr(runner.signals, "terminate_ranks", Mock())
         monkeypatch.setattr(busy, "_collect", Mock())
         busy._note_signal(signal.SIGINT, None)
         busy._stop_jobs()
@@ -72,7 +72,7 @@ def test_a_slow_checkpoint_is_waited_for(stop):
 
 def test_a_case_that_hangs_is_given_up_and_named(stop):
     assert stop() == (601, NOTICE + UNSAVED)
-    runner.launch.terminate_ranks.assert_called_once()
+    runner.signals.terminate_ranks.assert_called_once()
 
 
 def test_only_a_ctrl_c_after_the_notice_ends_the_wait(stop):

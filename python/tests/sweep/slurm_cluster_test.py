@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from skewbench.bench import comm_results
-from skewbench.launch import launch
+from skewbench.launch import mpi_launcher, processors, signals
 from tests.fixture import write_file
 from tests.sweep.fake_driver import Workspace, stem
 from tests.sweep.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
@@ -77,7 +77,7 @@ class SubmittedCase:
     def ranks(self):
         wanted = {f"SLURM_CONF={self.folder}/slurm.conf".encode(), f"SLURM_ARRAY_TASK_ID={self.seed}".encode()}
         found = []
-        for pid, entry in launch.processes().items():
+        for pid, entry in signals.processes().items():
             with contextlib.suppress(OSError):  # it ended meanwhile
                 if entry.name == "train" and wanted <= set(Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")):
                     found.append(pid)
@@ -87,7 +87,7 @@ class SubmittedCase:
         """Suspends its ranks if it is under way, and returns whether it is."""
         if " 40.00 " not in self.log():
             return False
-        launch.send_signal(signal.SIGSTOP, self.ranks())
+        signals.send_signal(signal.SIGSTOP, self.ranks())
         return True
 
     def is_warned(self):
@@ -116,7 +116,7 @@ def test_every_case_ends_once_with_the_bits_of_a_local_run(folder):
         assert len(again) == 1, "what has a result, runs or waits was submitted again"
 
         cluster.wait("the warning before the time limit", first.is_warned)
-        launch.send_signal(signal.SIGCONT, first.ranks())
+        signals.send_signal(signal.SIGCONT, first.ranks())
         cluster.wait("an empty queue", lambda: not queue(cluster), seconds=100)
         skewbench(cluster, "sweep", "run", "sweep.toml", work="local")
 
@@ -171,7 +171,7 @@ def test_train_saves_a_checkpoint_in_a_users_own_job_script(folder, uses_srun):
     nodes = 1 if uses_srun else 2
     with LocalSlurm(folder, nodes=nodes) as cluster:
         if uses_srun:
-            plugin = "pmix" if launch.mpi_library(TRAIN) == launch.OPENMPI else "pmi2"
+            plugin = "pmix" if mpi_launcher.mpi_library(TRAIN) == mpi_launcher.OPENMPI else "pmi2"
             if plugin not in cluster.ask("srun", "--mpi=list"):
                 pytest.skip(f"srun lacks {plugin}")
             cluster.environment["MPIRUN"] = f"srun --mpi={plugin}"
@@ -192,7 +192,7 @@ def test_cases_in_parallel_have_their_own_cores_and_the_bits_of_local_runs(folde
         assert "2 cases, 2 in parallel" in output
         cluster.wait("an empty queue", lambda: not queue(cluster))
         skewbench(cluster, "sweep", "run", "sweep.toml", work="local")
-    if launch.cores() > 1:
+    if processors.cores() > 1:
         one, other = (re.search(r"taskset -c (\S+)", SubmittedCase(folder, seed).log())[1] for seed in (1, 2))
         assert not set(one.split(",")) & set(other.split(","))
     assert len(bits(folder / "local")) == 2

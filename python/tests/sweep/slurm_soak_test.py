@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from skewbench.launch import launch
+from skewbench.launch import signals
 from tests.fixture import write_file
 from tests.sweep.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
 from tests.train.helpers import BITS, contents
@@ -58,17 +58,17 @@ def job_variables(cluster, pid):
 
 def suspend_a_training_rank(cluster, delay):
     """Returns a Victim or None. It is suspended so that its case cannot finish before the fault, on any machine."""
-    for pid, entry in launch.processes().items():
+    for pid, entry in signals.processes().items():
         variables = job_variables(cluster, pid) if entry.name == "train" else {}
         if not variables or not is_training(pid):
             continue
         time.sleep(delay)
-        launch.send_signal(signal.SIGSTOP, [pid])
+        signals.send_signal(signal.SIGSTOP, [pid])
         if is_training(pid):
             return Victim(
                 "{SLURM_ARRAY_JOB_ID}_{SLURM_ARRAY_TASK_ID}".format(**variables), variables["SLURMD_NODENAME"], pid
             )
-        launch.send_signal(signal.SIGCONT, [pid])
+        signals.send_signal(signal.SIGCONT, [pid])
     return None
 
 
@@ -97,9 +97,9 @@ def kill_job(cluster, victim):
 
 def fail_node(cluster, victim):
     """The node's ranks die without a warning, and Slurm finds the node down."""
-    for pid, entry in launch.processes().items():
+    for pid, entry in signals.processes().items():
         if entry.name == "train" and job_variables(cluster, pid).get("SLURMD_NODENAME") == victim.node:
-            launch.send_signal(signal.SIGKILL, [pid])
+            signals.send_signal(signal.SIGKILL, [pid])
     cluster.ask("scontrol", "update", f"nodename={victim.node}", "state=down", "reason=test")
     cluster.ask("scontrol", "update", f"nodename={victim.node}", "state=resume")
 
@@ -107,7 +107,7 @@ def fail_node(cluster, victim):
 def inject(cluster, fault, delay):
     victim = cluster.wait("a case under way", lambda: suspend_a_training_rank(cluster, delay), seconds=200)
     fault(cluster, victim)
-    cluster.wait(f"the effect of {fault.__name__}", lambda: victim.rank not in launch.processes(), seconds=200)
+    cluster.wait(f"the effect of {fault.__name__}", lambda: victim.rank not in signals.processes(), seconds=200)
 
 
 def results(folder):

@@ -13,7 +13,7 @@ import pytest
 
 from skewbench import Error, paths
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch, repository
+from skewbench.launch import launch, repository, signals
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
 from skewbench.sweep import runner
@@ -141,7 +141,7 @@ def test_every_signal_leaves_a_checkpoint_and_no_process(work):
         session = os.getsid(work.rank())
         process.send_signal(number)
         assert process.wait(TIMEOUT) == code
-        wait_for(lambda own=session: not launch.session_members(own))
+        wait_for(lambda own=session: not signals.session_members(own))
         log = work.files("*.log")[0].read_text()
         assert (f"resuming after step {step} " in log) == (step > 0)
         assert ("stopped on request" in log) == (code > 0)
@@ -157,7 +157,7 @@ def test_cpu_time_includes_a_rank_that_the_launcher_did_not_wait_for(tmp_path):
     try:
         wait_for(lambda: attempt.core_seconds() >= 0.2)
         os.killpg(attempt.process.pid, signal.SIGKILL)
-        wait_for(lambda: not launch.session_members(attempt.process.pid))
+        wait_for(lambda: not signals.session_members(attempt.process.pid))
         seconds = attempt.core_seconds()
         assert seconds >= 0.2
         assert attempt.core_seconds() == seconds

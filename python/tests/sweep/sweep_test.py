@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from skewbench import Error, paths
-from skewbench.launch import launch, mpi_launcher
+from skewbench.launch import mpi_launcher, processors, signals
 from skewbench.sweep import sweep_file
 from skewbench.sweep.expansion import expand
 from skewbench.sweep.runner import Runner, Settings, Task
@@ -82,7 +82,7 @@ def test_a_case_is_killed_at_the_time_limit(work):
     work.write('[[grid]]\nskew = ["hang", "fail"]\n')
     output = work.sweep("run", "--timeout", "2", code=1)
     assert "still running after 2 s" in output
-    assert work.hanging()[0] not in launch.processes()
+    assert work.hanging()[0] not in signals.processes()
     assert work.starts() == ["hang", "fail"]
 
 
@@ -103,7 +103,7 @@ def test_no_driver_outlives_a_killed_runner(work):
     with work.start("run", "--jobs", "2") as process:
         drivers = work.hanging(2)
         process.kill()
-    wait_for(lambda: launch.processes().keys().isdisjoint(drivers))
+    wait_for(lambda: signals.processes().keys().isdisjoint(drivers))
     assert work.starts() == ["hang", "hang"]
 
 
@@ -212,9 +212,9 @@ def launch_lines(work, monkeypatch, capsys):
     """Returns the launch lines of three cases on a machine with eight cores and four GPUs."""
     monkeypatch.setenv("MPIRUN", str(work.bin / "mpirun"))
     monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "4,5,6,7")
-    monkeypatch.setattr(launch, "cores", lambda: 8)
-    monkeypatch.setattr(launch, "gpus", lambda: 4)
-    monkeypatch.setattr(launch, "default_ranks", lambda on_device, _threads: 4 if on_device else 8)
+    monkeypatch.setattr(processors, "cores", lambda: 8)
+    monkeypatch.setattr(processors, "gpus", lambda: 4)
+    monkeypatch.setattr(processors, "default_ranks", lambda on_device, _threads: 4 if on_device else 8)
     monkeypatch.setattr(mpi_launcher, "cores", lambda: 8)
     monkeypatch.setattr(mpi_launcher, "owns_cpuset", lambda: True)
     work.write("[[grid]]\nseed = [1, 2, 3]\n")

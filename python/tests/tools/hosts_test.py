@@ -18,7 +18,7 @@ import h5py
 
 from skewbench.bench import comm_results
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import launch, signals
 from tests.fixture import BUILD, ROOT, capture, wait_for
 from tests.train.helpers import (
     COMMAND,
@@ -111,7 +111,7 @@ class SameBits(HostsTest):
         launcher = cluster.launcher(TRAIN, ranks_per_host=2)
         process = self.start(SMALL | changes | {"reorder-ranks": "off"}, 4, out, launcher=launcher)
         self.wait_for_line(process, lambda line: " parameters; " in line)
-        launch.send_signal(signal.SIGUSR1, self.ranks_on(cluster, "host1"))
+        signals.send_signal(signal.SIGUSR1, self.ranks_on(cluster, "host1"))
         output, _ = process.communicate(timeout=SECONDS)
         self.assertEqual(process.returncode, 42, output)
         self.assertNotIn("rank_order", out.with_suffix(".running.txt").read_text())
@@ -150,7 +150,7 @@ class Faults(HostsTest):
         three = self.make_hosts(3, rate="10mbit")  # the run would take 11 s at least
         process = self.start_on(three, options, out)
         wait_for(lambda: any(self.folder.glob("killed.step-*.checkpoint")) or self.assertIsNone(process.poll()))
-        launch.send_signal(signal.SIGKILL, self.ranks_on(three, "host3"))
+        signals.send_signal(signal.SIGKILL, self.ranks_on(three, "host3"))
         output, _ = process.communicate(timeout=SECONDS)
         self.assertNotEqual(process.returncode, 0, output)
         wait_for(lambda: not self.ranks_on(three, *three.names))
@@ -167,7 +167,7 @@ class Faults(HostsTest):
         subprocess.run(cluster.command("host2", "mount", "-t", "tmpfs", "none", str(out.parent)), check=True)
         process = self.start_on(cluster, SMALL | changes, out)
         self.wait_for_line(process, lambda line: " parameters; " in line)
-        launch.send_signal(signal.SIGUSR1, self.ranks_on(cluster, "host1"))
+        signals.send_signal(signal.SIGUSR1, self.ranks_on(cluster, "host1"))
         output, _ = process.communicate(timeout=SECONDS)
         self.assertEqual(process.returncode, 42, output)
         self.assertIn("1 of 3 ranks cannot write to rank 0's folder", output)
@@ -224,9 +224,9 @@ class Ports(HostsTest):
         process = self.start_on(cluster, ENDLESS, self.folder / f"{heartbeats_on_host2}.h5", train=train)
         self.wait_for_line(process, is_evaluation)
         tables = [Path(f"/proc/{rank}/net/udp").read_text() for rank in self.ranks_on(cluster, *cluster.names)]
-        launch.end(process, grace=0)
+        signals.end(process, grace=0)
         process.communicate()
-        launch.send_signal(signal.SIGKILL, self.ranks_on(cluster, "host2"))
+        signals.send_signal(signal.SIGKILL, self.ranks_on(cluster, "host2"))
         return [len(table.splitlines()) - 1 for table in tables]
 
     def test_one_host_can_switch_off_the_heartbeats_of_all(self):
@@ -319,7 +319,7 @@ class Command(HostsTest):
 
         first.kill()
         first.communicate(timeout=SECONDS)
-        wait_for(lambda: not on_hosts & set(launch.processes()))
+        wait_for(lambda: not on_hosts & set(signals.processes()))
 
     def test_a_wrong_rate_gets_one_line(self):
         code, output = capture(self.command("--hosts", "1", "--rate", "1gbot", "--", "true"))

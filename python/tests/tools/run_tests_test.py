@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from skewbench.launch import launch
+from skewbench.launch import mpi_launcher
 from skewbench.paths import BUILD, ROOT
 from tests.fixture import capture, wait_for, write_file
 from tools import gtest_programs, run_tests, slower_tests
@@ -315,7 +315,9 @@ def test_make_test_has_no_file_that_needs_what_only_test_more_sets_up():
 
 def test_every_pattern_of_the_slower_tests_matches_a_test(monkeypatch):
     """Otherwise a renamed test would move into `make test`."""
-    monkeypatch.setattr(launch, "find_launcher", lambda _: launch.Launcher(["mpirun"], launch.OPENMPI))
+    monkeypatch.setattr(
+        mpi_launcher, "find_launcher", lambda _: mpi_launcher.Launcher(["mpirun"], mpi_launcher.OPENMPI)
+    )
     everything = re.compile("")
     invocations = list(run_tests.pytest_invocations(ROOT, everything))
     invocations += run_tests.gtest_invocations(ROOT, everything, full=False, cuda="on_cpu")

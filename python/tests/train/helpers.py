@@ -14,7 +14,7 @@ from pathlib import Path
 import h5py
 
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher, signals
 from skewbench.paths import BUILD, ROOT
 from skewbench.sweep.driver import EVALUATION_ROW, unwrapped
 
@@ -91,7 +91,7 @@ class RunTest(unittest.TestCase):
     def setUpClass(cls):
         if not TRAIN.exists():
             raise AssertionError(f"{TRAIN} is not built")
-        cls.launcher = launch.find_launcher(TRAIN)
+        cls.launcher = mpi_launcher.find_launcher(TRAIN)
         folder = tempfile.TemporaryDirectory()
         cls.addClassCleanup(folder.cleanup)
         cls.folder = Path(folder.name)
@@ -115,7 +115,7 @@ class RunTest(unittest.TestCase):
         try:
             output, _ = process.communicate(timeout=SECONDS)
         except subprocess.TimeoutExpired:
-            launch.end(process, 1)
+            signals.end(process, 1)
             raise AssertionError(f"hangs: {shlex.join(process.args)}") from None
         if process.returncode != 0:
             raise AssertionError(f"exit code {process.returncode}: {output}")
@@ -181,7 +181,7 @@ class TrainTest(unittest.TestCase):
     def setUpClass(cls):
         if not TRAIN.exists():
             raise AssertionError(f"{TRAIN} is not built")
-        cls.launcher = launch.find_launcher(TRAIN)
+        cls.launcher = mpi_launcher.find_launcher(TRAIN)
 
     def setUp(self):
         temporary = tempfile.TemporaryDirectory()
@@ -211,7 +211,7 @@ class TrainTest(unittest.TestCase):
         try:
             output, errors = process.communicate(timeout=SECONDS)
         except subprocess.TimeoutExpired:
-            launch.end(process, 1)
+            signals.end(process, 1)
             self.fail(f"hangs: {shlex.join(program)}")
         code = [int(text) for text in codes.read_text().split()] if ranks else process.returncode
         return code, unwrapped(output), errors

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
 from skewbench.paths import BUILD
 from skewbench.results.results_file import read_run
 from tests.fixture import capture, wait_for
@@ -159,7 +159,7 @@ class Runs(CudaTest):
 )
 def test_a_fault_in_nccl_ends_the_run_and_names_the_remedies(fault, options, expected, tmp_path):
     program = [CudaTest.program, *words(SMALL), *options.split(), "--exchange=nccl", "--out", tmp_path / "x.h5"]
-    command = launch.find_launcher(CudaTest.program).start(program, 2, bind=False)
+    command = mpi_launcher.find_launcher(CudaTest.program).start(program, 2, bind=False)
     code, output = capture(command, env=launch.environment() | UNCHECKED | {"SKEWBENCH_NCCL_FAULT": fault})
     assert code != 0
     assert re.search(f"{expected}.*NCCL_DEBUG=WARN.*--exchange staged", output), output

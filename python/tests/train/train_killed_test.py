@@ -10,7 +10,7 @@ import signal
 import subprocess
 import time
 
-from skewbench.launch import launch
+from skewbench.launch import mpi_launcher, signals
 from skewbench.results.results_file import read_run
 from tests.train.helpers import ENDLESS, RunTest, is_evaluation, rank_of
 
@@ -35,22 +35,22 @@ class Termination(RunTest):
         ranks = {}
         while not set(range(RANKS)) <= set(ranks):
             self.assertIsNone(process.poll())
-            ranks = {rank_of(member): member for member in launch.session_members(process.pid)}
+            ranks = {rank_of(member): member for member in signals.session_members(process.pid)}
         time.sleep(random.random() / 5 if delay is None else delay)
         how(process.pid, ranks)
         try:
             output, _ = process.communicate(timeout=60)
         except subprocess.TimeoutExpired:
-            self.assertEqual(launch.session_members(process.pid), [process.pid], "ranks are still running")
+            self.assertEqual(signals.session_members(process.pid), [process.pid], "ranks are still running")
             process.kill()  # Open MPI 4.1's mpirun deadlocks after 1 in 60 kills during start-up, with all ranks gone
             output, _ = process.communicate()
         finally:
             deadline = time.monotonic() + 10
-            while (left := launch.session_members(process.pid)) and time.monotonic() < deadline:
+            while (left := signals.session_members(process.pid)) and time.monotonic() < deadline:
                 time.sleep(0.05)
-            launch.end(process)
+            signals.end(process)
         self.assertEqual(left, [], output)
-        if self.launcher.kind != launch.MPICH:  # its mpirun exits with 0 in about 1 of 15 runs with a killed rank
+        if self.launcher.kind != mpi_launcher.MPICH:  # its mpirun exits with 0 in about 1 of 15 runs with a killed rank
             self.assertNotEqual(process.returncode, 0, output)
         if delay is None:
             self.assertEqual(read_run(out.with_suffix(".running.txt")).evaluations, 1, "its rows stay readable")
@@ -63,7 +63,7 @@ class Termination(RunTest):
 
     def assert_named(self, output, culprit):
         """Checks that all others wait for the culprit, directly or not. Returns how many wait for messages."""
-        if self.launcher.kind == launch.MPICH:  # MPICH kills the other ranks before they can report
+        if self.launcher.kind == mpi_launcher.MPICH:  # MPICH kills the other ranks before they can report
             return RANKS - 1
         reports, waits = self.reports(output), {}
         self.assertEqual(set(reports) | {culprit}, set(range(RANKS)), output)
@@ -108,7 +108,7 @@ class Termination(RunTest):
 
     def test_sigterm_ends_a_hung_run_that_has_no_timeout(self):
         def hang_and_terminate(launcher, ranks):
-            launch.send_signal(signal.SIGSTOP, [ranks[1], ranks[2]])
-            launch.send_signal(signal.SIGTERM, launch.local_ranks(launcher))
+            signals.send_signal(signal.SIGSTOP, [ranks[1], ranks[2]])
+            signals.send_signal(signal.SIGTERM, signals.local_ranks(launcher))
 
         self.assertRegex(self.reports(self.end(hang_and_terminate, ("timeout", "0")))[0], "wait.*: timed out")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import numpy as np
 
-from skewbench.launch import launch
+from skewbench.launch import signals
 from tests.train.helpers import ENDLESS, SMALL, TRAIN, RunTest, contents, is_evaluation, rank_of
 
 RANKS = 4
@@ -19,7 +19,7 @@ CIFAR_BYTES = 60_000 * 32 * 32 * 3
 def bytes_of_ranks(launcher):
     """Returns each rank's proportional set size, in which a shared page is divided among its users."""
     sizes = []
-    for member in launch.session_members(launcher.pid):
+    for member in signals.session_members(launcher.pid):
         if rank_of(member) is not None:
             with contextlib.suppress(OSError):  # a short-lived child of a rank
                 text = Path(f"/proc/{member}/smaps_rollup").read_text()
@@ -48,7 +48,7 @@ class OneCopy(RunTest):
                     peak = max(peak, sum(bytes_of_ranks(process)))
                 in_training = bytes_of_ranks(process)
             finally:
-                launch.end(process, 1)
+                signals.end(process, 1)
         self.assertEqual((has_begun.result(), len(in_training)), (True, RANKS))
         self.assertLess(max(peak, sum(in_training)), 1.75 * CIFAR_BYTES)
 

@@ -8,7 +8,7 @@ import os
 import shutil
 import signal
 
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
 from skewbench.paths import BUILD
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_evaluation
 
@@ -22,18 +22,18 @@ class Libraries(RunTest):
             self.skipTest(
                 "needs a second build: run make test-full with both mpicxx.openmpi and mpicxx.mpich installed"
             )
-        self.assertNotEqual(*map(launch.mpi_library, (TRAIN, OTHER)))
+        self.assertNotEqual(*map(mpi_launcher.mpi_library, (TRAIN, OTHER)))
         undisturbed, out = self.folder / "undisturbed.h5", self.folder / "stopped.h5"
         self.run_train(LONG, 2, undisturbed)
         for program in (TRAIN, OTHER):
-            launcher = launch.find_launcher(program)
+            launcher = mpi_launcher.find_launcher(program)
             process, seen = self.start(LONG, 2, out, (str(program),), launcher), 0
             while seen < 5 and (line := process.stdout.readline()):
                 seen += is_evaluation(line)
             process.send_signal(signal.SIGUSR1)
             output, _ = process.communicate(timeout=SECONDS)
             self.assertIn(
-                process.returncode, (42, 0) if launcher.kind == launch.MPICH else (42,), output
+                process.returncode, (42, 0) if launcher.kind == mpi_launcher.MPICH else (42,), output
             )  # python/skewbench/sweep/slurm.py knows why
             self.assertFalse(out.exists())
             self.assertRegex(output, r"(?m)^stopped on request after step \d+")
@@ -41,10 +41,10 @@ class Libraries(RunTest):
         self.assert_bit_identical(contents(out)[0], contents(undisturbed)[0])
 
     def test_the_launcher_of_another_library_is_refused(self):
-        foreign = "mpirun.openmpi" if self.launcher.kind == launch.MPICH else "mpirun.mpich"
+        foreign = "mpirun.openmpi" if self.launcher.kind == mpi_launcher.MPICH else "mpirun.mpich"
         if not shutil.which(foreign):
             self.skipTest(f"there is no {foreign}")
-        process = self.start(SMALL, 2, self.folder / "x.h5", launcher=launch.Launcher([foreign], None))
+        process = self.start(SMALL, 2, self.folder / "x.h5", launcher=mpi_launcher.Launcher([foreign], None))
         output, _ = process.communicate(timeout=SECONDS)
         self.assertRegex(
             output, r"(?m)^train: the launcher started 2 processes \(\w+\), but MPI sees one: it belongs to another MPI"

@@ -11,7 +11,7 @@ import struct
 import time
 from pathlib import Path
 
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher, signals
 from skewbench.results.results_file import UnreadableResult, read_run
 from skewbench.sweep.driver import unwrapped
 from tests.fixture import wait_for
@@ -53,7 +53,7 @@ class Restart(RunTest):
     def ranks(self, process):
         return [
             member
-            for member in launch.session_members(process.pid)
+            for member in signals.session_members(process.pid)
             if Path(f"/proc/{member}/comm").read_text() == "train\n"
         ]
 
@@ -62,12 +62,12 @@ class Restart(RunTest):
         for number in {
             "rank": self.ranks(process)[:1],
             "launcher": [process.pid],
-            "job": launch.session_members(process.pid),
+            "job": signals.session_members(process.pid),
         }[victim]:
             with contextlib.suppress(ProcessLookupError):  # it exited after an earlier kill
                 os.kill(number, signal.SIGKILL)
         process.communicate(timeout=SECONDS)
-        wait_for(lambda: not launch.session_members(process.pid))
+        wait_for(lambda: not signals.session_members(process.pid))
 
     def count_rows(self):
         """Checks the rows that a stopped run has left and returns their number."""
@@ -89,8 +89,10 @@ class Restart(RunTest):
         return output
 
     def request_stop(self, process):
-        if self.launcher.kind == launch.MPICH:  # its mpirun may lose the exit code after it has forwarded a signal
-            launch.request_checkpoint(process)
+        if (
+            self.launcher.kind == mpi_launcher.MPICH
+        ):  # its mpirun may lose the exit code after it has forwarded a signal
+            signals.request_checkpoint(process)
         else:
             process.send_signal(signal.SIGUSR1)
 
@@ -192,7 +194,7 @@ class Restart(RunTest):
         resource.prlimit(writer, resource.RLIMIT_FSIZE, (1000, 1000))  # SIGXFSZ kills it at its first write
         self.request_stop(process)
         output, _ = process.communicate(timeout=SECONDS)
-        wait_for(lambda: not launch.session_members(process.pid))
+        wait_for(lambda: not signals.session_members(process.pid))
         self.assertTrue(self.out.with_suffix(".checkpoint.partial").exists(), output)
         self.assertEqual(self.checkpoints(), [(step, path)])
         self.assertEqual(path.read_bytes(), content)

@@ -15,7 +15,7 @@ import h5py
 import numpy as np
 
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
 from skewbench.paths import ROOT
 from tests.fixture import wait_for
 from tests.train.helpers import (
@@ -488,7 +488,7 @@ class Killed(RunTest):
                 self.assertIsNone(process.poll())
             launcher = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().strip()
             place = re.search(rf"{launch.PLACES[0]}=([^\0]+)", Path(f"/proc/{launcher}/environ").read_text())[1]
-            if self.launcher.kind == launch.OPENMPI:
+            if self.launcher.kind == mpi_launcher.OPENMPI:
                 self.assertEqual(len(list(Path(place).glob("*_segment.*"))), 2)
             os.kill(int(launcher), signal.SIGKILL)
         self.assertEqual(process.returncode, 128 + signal.SIGKILL)

@@ -8,7 +8,7 @@ import subprocess
 import h5py
 
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
 from tests.fixture import FolderTest
 from tests.train.helpers import TRAIN
 
@@ -23,7 +23,7 @@ def nanoseconds(span):
 
 class TraceTest(FolderTest):
     def train(self, *options):
-        command = launch.find_launcher(TRAIN).start([str(TRAIN), *options], 2, bind=False)
+        command = mpi_launcher.find_launcher(TRAIN).start([str(TRAIN), *options], 2, bind=False)
         return subprocess.run(
             command, cwd=self.folder, env=launch.environment(), text=True, capture_output=True, timeout=200
         )

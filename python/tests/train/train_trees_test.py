@@ -10,7 +10,7 @@ import subprocess
 import numpy as np
 import pytest
 
-from skewbench.launch import launch
+from skewbench.launch import launch, mpi_launcher
 from skewbench.paths import BUILD
 from tests.train.helpers import SECONDS, TRAIN, contents, words
 
@@ -44,7 +44,7 @@ def packed_like_pytorch(vectors):
 
 
 def start(options, ranks=1, program=TRAIN):
-    command = launch.find_launcher(program).start([program, *words(options)], ranks, bind=False)
+    command = mpi_launcher.find_launcher(program).start([program, *words(options)], ranks, bind=False)
     return subprocess.run(command, env=launch.environment(), text=True, capture_output=True, timeout=SECONDS)
 
 
