@@ -22,7 +22,7 @@ from skewbench.paths import ROOT
 from skewbench.report import layout, methods, metrics
 from skewbench.report.intervals import mean_interval
 from skewbench.results import stored
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 from skewbench.sweep import sweep_file
 from skewbench.sweep.expansion import unnamed_cases
 from skewbench.sweep.sweep_cases import match_runs

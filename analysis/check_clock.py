@@ -15,6 +15,7 @@ from analysis.record_communication import run_program
 from skewbench import Error, paths
 from skewbench.launch import cleanup, mpi_launcher
 from skewbench.results import results_file
+from skewbench.results.run import Run
 from tools.network import hosts
 
 COMMON = "--model mlp --batch 4 --eval-samples 10 --eval-full 0 --eval-workers 1"
@@ -80,7 +81,7 @@ CHECKS = {
 COLUMNS = ("method", "TCP", "simulated, ms", "measured, ms", "ratio", "switch lag, ms: mean", "worst")
 
 
-def train_here(options: str) -> results_file.Run:
+def train_here(options: str) -> Run:
     """Returns the result of a run on one rank."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "run.h5")

@@ -13,7 +13,7 @@ from skewbench.papers import published
 from skewbench.report import layout
 from skewbench.results import stored
 from skewbench.results.input_names import stated_skew
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 PUBLISHED = published.PUBLISHED / "relaysum_fig4_curves.csv"
 SWEEPS = {"relaysum-figure4": 20, "relaysum-table2": 200}  # the epochs of their runs

@@ -9,7 +9,7 @@ from skewbench import Error
 from skewbench.papers import published
 from skewbench.report import layout
 from skewbench.results import stored
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 PUBLISHED = published.PUBLISHED / "scadles_streams.csv"
 RATES = {  # samples per second of each worker, as in the sweep file

@@ -13,7 +13,7 @@ from skewbench import Error
 from skewbench.paths import ROOT
 from skewbench.report import figure_style, layout, metrics
 from skewbench.results import stored
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 ALL_REDUCE = "all_reduce_sgd"
 

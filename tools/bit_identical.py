@@ -18,10 +18,11 @@ import h5py
 from skewbench import Error
 from skewbench.launch import launch, mpi_launcher, processors
 from skewbench.paths import BUILD, ROOT
-from skewbench.results import results_file
+from skewbench.results.run import CLOCK as RECORDED_CLOCK
+from skewbench.results.run import has_old_clock
 
 DRIVERS = {"host": "bin/train", "cuda": "cuda_on_cpu/bin/train"}  # below a build folder
-CLOCK = f"recorded/{results_file.CLOCK}"
+CLOCK = f"recorded/{RECORDED_CLOCK}"
 COMMON_OPTIONS = (
     "--dataset synthetic:12x12x3,4,96,8 --skew dirichlet:1 --batch 3 --lr 0.01 "
     "--epochs 3steps --eval-every 3steps --trajectory"
@@ -86,7 +87,7 @@ def train(build: Path, device: str, example: Example) -> dict[str, bytes]:
             names: list[str] = []
             file.visit(names.append)
             datasets = [name for name in names if isinstance(file[name], h5py.Dataset)]
-            if results_file.has_old_clock(file["config"].attrs):
+            if has_old_clock(file["config"].attrs):
                 datasets = [name for name in datasets if name != CLOCK]
             return {name: file[name][()].tobytes() for name in datasets if not name.startswith("seconds_")}
 

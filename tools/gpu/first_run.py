@@ -12,7 +12,8 @@ import sys
 from skewbench import Error, paths
 from skewbench.launch import launch, processors
 from skewbench.launch.progress import say
-from skewbench.results.results_file import Run, read_run
+from skewbench.results.results_file import read_run
+from skewbench.results.run import Run
 
 FOLDER = paths.WORK / "results/bench/first_gpu"
 CASE = {

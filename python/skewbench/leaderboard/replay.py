@@ -11,7 +11,7 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.data.graphs import by_delay, programs
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 ROUTES = ("best", "direct", "hub")  # all-reduce algorithms; see comm/topology/timing.h
 TOUR_TOPOLOGIES = ("ring", "chain", "spanning_tree:ring")

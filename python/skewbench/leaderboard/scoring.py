@@ -14,7 +14,7 @@ from skewbench.leaderboard.rules_file import COMMUNICATION, DIVISIONS, OPEN, Rul
 from skewbench.report import layout
 from skewbench.report.cost_range import Range
 from skewbench.report.result_table import driver_warnings
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 
 def scores(run: Run, is_loss: bool) -> np.ndarray:

@@ -20,7 +20,8 @@ from skewbench.leaderboard.rules_file import Entry, Rules, Target, Workload, lea
 from skewbench.report import cost_range
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome, state_text
-from skewbench.results.results_file import Run, read_run
+from skewbench.results.results_file import read_run
+from skewbench.results.run import Run
 from skewbench.spinner import Spinner
 from skewbench.sweep import case_state, current_task, driver, inputs, sweep_cases, sweeps
 from skewbench.sweep.case import Case

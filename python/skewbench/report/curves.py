@@ -11,7 +11,7 @@ import numpy as np
 from skewbench.report import figure_style, methods
 from skewbench.report.figure_style import plt, ticker
 from skewbench.report.result_table import Cell, Grid, count_range
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 PANEL_WIDTHS = {1: 3.6, 2: 2.7, 4: 2.7}  # inches, by the number of panels; two fill the text width of a paper
 MAX_MARKERS = 12  # on one curve

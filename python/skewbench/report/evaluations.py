@@ -7,8 +7,8 @@ from pathlib import Path
 
 from skewbench.option_values import NOT_PART_OF_A_CASE
 from skewbench.report.escaping import spreadsheet_cell
-from skewbench.results import results_file
 from skewbench.results.outcome import Outcome
+from skewbench.results.run import CLOCK, METRIC_PREFIX
 
 ORIGIN = ("evaluated_workers", "build", "warning")  # the last columns of a run
 
@@ -21,10 +21,10 @@ def evaluation_rows(case: Outcome) -> list[dict]:
     columns["accuracy_worst_class"] = run.accuracy_percent("worst_class") / 100
     columns["seconds_training"] = run.seconds()
     for name, means in sorted(run.recorded_means().items()):
-        short_name = name.removeprefix(results_file.METRIC_PREFIX)
+        short_name = name.removeprefix(METRIC_PREFIX)
         is_taken = short_name in {*columns, *run.recorded, *case.options, "case", "state", *ORIGIN}  # as "precision" is
         columns[name if is_taken else short_name] = means
-    columns[results_file.CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
+    columns[CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
     options = {name: case.options[name] for name in sorted(case.options.keys() - NOT_PART_OF_A_CASE)}
     identity = {"case": case.case, "state": case.state, **options, "mean_route_taken": run.mean_route}
     origin = dict(zip(ORIGIN, [run.worker_counts[0], run.environment.get("build", ""), "; ".join(warnings(case))]))

@@ -17,7 +17,7 @@ from skewbench.report.figure_style import QUIET, LineEnd, patches, plt, ticker, 
 from skewbench.report.findings import Claim
 from skewbench.report.result_table import CLOCKS, Grid, count_range
 from skewbench.results.input_names import stated_skew, stated_topology
-from skewbench.results.results_file import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS, Run
+from skewbench.results.run import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS, Run
 from skewbench.results.stored import StoredRun
 
 EPOCHS = Quantity("epochs", lambda run: run.rows["epoch"])

@@ -17,7 +17,7 @@ from skewbench.report import metrics
 from skewbench.report.intervals import Interval, mean_interval
 from skewbench.results import user_code
 from skewbench.results.outcome import UNSTATED, Outcome
-from skewbench.results.results_file import CLOCK, OLD_CLOCK, SUBOPTIMALITY, Run
+from skewbench.results.run import CLOCK, OLD_CLOCK, SUBOPTIMALITY, Run
 from skewbench.results.stored import StoredRun
 from skewbench.toml_file import as_list, combinations, count_combinations
 

@@ -15,7 +15,7 @@ from skewbench.report.result_table import sample_size
 from skewbench.results.stored import StoredRun
 
 if TYPE_CHECKING:
-    from skewbench.results.results_file import Run
+    from skewbench.results.run import Run
 
 # The metrics that are accuracies.
 TOP_K = {"accuracy": 1, "worst": 1, "average": 1, "worst_class": 1, "after_gossip": 1, "top5": 5}

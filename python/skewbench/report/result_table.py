@@ -16,7 +16,7 @@ from skewbench.report import cost_range, stopping
 from skewbench.report.cost_range import Range
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.results.outcome import CHOSEN_BY_CASE, STATES, Outcome, state_text
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 from skewbench.results.stored import StoredRun
 
 METRICS = {

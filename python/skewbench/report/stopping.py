@@ -6,7 +6,7 @@ import math
 
 import numpy as np
 
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 ROUNDING = 1e-10  # in %, as in the driver: 100 * 0.57 is below 57
 

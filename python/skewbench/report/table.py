@@ -30,7 +30,7 @@ from skewbench.report.result_table import (
 from skewbench.report.sweep_results import SweepResults
 from skewbench.report.table_notes import NO_CASE, OUTDATED_MARK, UNFINISHED, UNRANKED
 from skewbench.results import stored
-from skewbench.results.results_file import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
+from skewbench.results.run import METRIC_PREFIX, OLD_CLOCK, OWN_SAMPLES, Run
 
 DEFAULT_TARGET = 80.0  # percent
 MAIN_SETTINGS = ("workers", "epochs", "batch", "lr")

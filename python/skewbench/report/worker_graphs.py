@@ -11,7 +11,7 @@ import numpy as np
 
 from skewbench import Error, paths
 from skewbench.report.figure_style import QUIET, colors, patches, plt
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 # Around the colour wheel, with neighbours that differ in lightness too.
 CLASS_COLOURS = (

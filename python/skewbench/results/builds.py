@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from skewbench import paths
 
 if TYPE_CHECKING:
-    from skewbench.results.results_file import Run
+    from skewbench.results.run import Run
 
 STORED = "stored"
 

@@ -14,7 +14,7 @@ from skewbench.results import builds
 from skewbench.results.input_names import stated_skew, stated_topology
 
 if TYPE_CHECKING:
-    from skewbench.results.results_file import Run
+    from skewbench.results.run import Run
 
 # The driver's defaults, which a case string does not distinguish from stated values. A test checks them.
 UNSTATED = {"model": "lenet", "norm": "group", "skew": "iid", "seed": "1"}

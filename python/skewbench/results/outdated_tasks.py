@@ -12,7 +12,7 @@ from pathlib import Path
 
 from skewbench import user_sources
 from skewbench.results import user_code
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 CALLS = ".calls"  # skewbench.train links each result as CALLS/ID/NAME.h5 in the result's folder
 

@@ -11,7 +11,7 @@ import math
 
 import numpy as np
 
-from skewbench.results.results_file import SUBOPTIMALITY, Run
+from skewbench.results.run import SUBOPTIMALITY, Run
 
 MAX_STEPS = (10_000, 20_000, 70_000)  # the values in the authors' notebooks; a stored run supports only these
 CHECKS = 1000

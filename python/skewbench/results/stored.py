@@ -25,7 +25,8 @@ from skewbench.option_values import NOT_PART_OF_A_CASE
 from skewbench.results import builds, liveness, results_file, step_counts
 from skewbench.results.input_names import stated_skew, stated_topology
 from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome
-from skewbench.results.results_file import Run
+from skewbench.results.run import CLOCK, METRIC_PREFIX, Run
+from skewbench.results.run import COLUMNS as DATASETS
 
 FOLDER = paths.WORK / "results/stored"  # add() writes here
 SHIPPED = paths.ROOT / "results/stored"  # the suite's own runs; in a clone, the same folder
@@ -70,7 +71,7 @@ class StoredRun(Run):
         curves = {column: _numbers(row[column], count) for column in CURVES}
         curves["accuracy"] = curves["accuracy_mean"]
         rows = {}
-        for name, (_, second_axis) in results_file.COLUMNS.items():
+        for name, (_, second_axis) in DATASETS.items():
             values = curves[name] if name in curves else np.full(count, np.nan)
             rows[name] = values[:, None] if second_axis else values
         recorded = {}
@@ -116,7 +117,7 @@ class StoredRun(Run):
         return super().comm_trace
 
     def metric_of_workers(self, name: str) -> np.ndarray:
-        return self.recorded[results_file.METRIC_PREFIX + name]  # only their mean is stored
+        return self.recorded[METRIC_PREFIX + name]  # only their mean is stored
 
     def accuracy_of_workers(self, metric: str = "mean") -> np.ndarray:
         if metric in ("top5", "own"):
@@ -283,7 +284,7 @@ def differences(stored_run: StoredRun, run: Run) -> list[str]:
     """
     rows = [stored_run.row, to_row(run)]
     if stored_run.has_old_clock != run.has_old_clock:
-        rows = [_without(row, results_file.CLOCK) | {"digest": ""} for row in rows]
+        rows = [_without(row, CLOCK) | {"digest": ""} for row in rows]
     for optional in (WORST_CLASS, WORST_TO_END):
         if not all(f"{optional}=" in row["recorded"] for row in rows):
             rows = [_without(row, optional) for row in rows]
@@ -402,7 +403,7 @@ def _kept_evaluations(run: Run) -> np.ndarray:
 
 def _recorded(run: Run) -> dict[str, np.ndarray]:
     recorded = run.recorded_means()
-    recorded[results_file.CLOCK] = run.seconds("virtual")
+    recorded[CLOCK] = run.seconds("virtual")
     up_and_down = run.payload_up_and_down()
     if up_and_down is not None:
         recorded.update(zip(STAR, up_and_down.T))

@@ -13,7 +13,7 @@ from skewbench import file_checksum, user_sources
 from skewbench.names import first_few
 from skewbench.results import builds
 from skewbench.results.outcome import Outcome
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 
 OPTION = "sources"
 BUILD = "build"

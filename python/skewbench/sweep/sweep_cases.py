@@ -15,7 +15,8 @@ from skewbench.report.findings import Claim, Finding
 from skewbench.report.sweep_results import SweepResults, Tuning
 from skewbench.results import outdated_tasks, stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, UNSTATED, Outcome
-from skewbench.results.results_file import UNFINISHED_NAME, Run, UnreadableResult, read_folder, read_run
+from skewbench.results.results_file import UNFINISHED_NAME, UnreadableResult, read_folder, read_run
+from skewbench.results.run import Run
 from skewbench.sweep import case_state, driver, sweep_file
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import expand, unnamed_cases

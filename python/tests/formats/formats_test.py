@@ -11,7 +11,8 @@ import pytest
 
 from skewbench.bench import comm_results
 from skewbench.results import stored
-from skewbench.results.results_file import COLUMNS, read_run
+from skewbench.results.results_file import read_run
+from skewbench.results.run import COLUMNS
 from skewbench.sweep import sweep_file
 from skewbench.sweep.expansion import cases_of, expand
 

@@ -136,7 +136,7 @@ def test_a_run_is_found_by_the_id_of_its_file_and_an_ambiguous_id_is_refused(mak
     assert stored.find(runs[1].path.stem[-8:]).case == runs[1].case
     with pytest.raises(Error, match="no stored run has the ID 00000000"):
         stored.find("00000000")
-    monkeypatch.setattr(results_file, "run_id", lambda name: "00000000")
+    monkeypatch.setattr("skewbench.results.run.run_id", lambda name: "00000000")
     with pytest.raises(Error, match="ambiguous.*seed1.*seed2"):
         stored.find("00000000")
 
