@@ -7,6 +7,8 @@ import time
 import unittest
 from pathlib import Path
 
+import psutil
+
 from skewbench import paths
 
 ROOT = paths.ROOT
@@ -46,6 +48,12 @@ def capture(command, **options):
         **options,
     )
     return done.returncode, done.stdout
+
+
+def processes():
+    """Returns {pid: name} for all live processes."""
+    table = [process.info for process in psutil.process_iter(["pid", "name", "status"])]
+    return {info["pid"]: info["name"] for info in table if info["status"] != psutil.STATUS_ZOMBIE}
 
 
 def wait_for(condition):

@@ -21,6 +21,7 @@ import tempfile
 from pathlib import Path
 
 import click
+import psutil
 
 from skewbench import Error
 from skewbench.launch import cleanup, foreground, launch, mpi_launcher, processors, signals
@@ -59,7 +60,7 @@ def missing(program: str | Path) -> str:
 def networks() -> dict[int, str]:
     """Returns {pid: its network namespace} for all live processes."""
     found = {}
-    for process in signals.processes():
+    for process in psutil.pids():
         with contextlib.suppress(OSError):  # it has just exited
             found[process] = os.readlink(f"/proc/{process}/ns/net")
     return found

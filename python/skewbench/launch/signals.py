@@ -11,7 +11,8 @@ import sys
 import time
 from collections.abc import Iterable
 from pathlib import Path
-from typing import NamedTuple
+
+import psutil
 
 CHECKPOINT_TIMEOUT = 600  # seconds for a last checkpoint, which follows up to two steps and may have gigabytes
 NOTICE_DELAY = 5  # seconds after which a command reports that it is waiting for checkpoints
@@ -19,73 +20,58 @@ WAIT_NOTICE = f"waiting up to {CHECKPOINT_TIMEOUT / 60:g} min for checkpoints; p
 _SECONDS_TO_START = 10  # until a launcher has started its ranks
 
 
-class ProcessEntry(NamedTuple):
-    """The fields of /proc/PID/stat that identify a process tree."""
-
-    name: str
-    parent: int
-    session: int
-
-
-def processes() -> dict[int, ProcessEntry]:
-    """Returns all live processes by their ids."""
-    found = {}
-    for path in Path("/proc").iterdir():
-        if not path.name.isdigit():
-            continue
-        try:
-            status = (path / "stat").read_text(errors="replace")
-        except OSError:
-            continue  # it has just exited
-        name, _, fields = status.partition("(")[2].rpartition(")")
-        state, parent, _, session = fields.split()[:4]
-        if state != "Z":
-            found[int(path.name)] = ProcessEntry(name, int(parent), int(session))
-    return found
-
-
 # By leader: its session, and those that its launcher opened. They are kept, because orphans cannot be traced.
 _sessions: dict[int, set[int]] = {}
 
 
+def _in_sessions(sessions: set[int]) -> list[psutil.Process]:
+    found = []
+    for pid in psutil.pids():
+        with contextlib.suppress(OSError, psutil.Error):  # it has just exited
+            if os.getsid(pid) in sessions and psutil.Process(pid).status() != psutil.STATUS_ZOMBIE:
+                found.append(psutil.Process(pid))
+    return found
+
+
+def _opened_sessions(members: list[psutil.Process]) -> set[int]:
+    """Returns the sessions of the children of the launchers among `members`."""
+    children = []
+    for member in members:
+        with contextlib.suppress(psutil.Error):
+            if member.name().startswith(("mpi", "hydra")):
+                children += member.children()
+    sessions = set()
+    for child in children:
+        with contextlib.suppress(OSError):
+            sessions.add(os.getsid(child.pid))
+    return sessions
+
+
 def session_members(leader: int) -> list[int]:
-    """Returns the processes in the session of `leader`, and in those that MPICH 4.2 opens for its ranks.
+    """Returns the live processes in the session of `leader`, and in those that MPICH 4.2 opens for its ranks.
 
     Sessions that other programs open, such as the guard's, are meant to survive and are left out.
     """
-    table = processes()
     sessions = _sessions.setdefault(leader, {leader})
     while True:
-        launchers = set()
-        for pid, entry in table.items():
-            if entry.session in sessions and entry.name.startswith(("mpi", "hydra")):
-                launchers.add(pid)
-        opened = {entry.session for entry in table.values() if entry.parent in launchers}
+        members = _in_sessions(sessions)
+        opened = _opened_sessions(members)
         if opened <= sessions:
-            return [pid for pid, entry in table.items() if entry.session in sessions]
+            return [member.pid for member in members]
         sessions |= opened
 
 
 def _mask_has(pid: int, mask: str, number: int) -> bool:
     """Checks whether a process blocks (`mask` is "SigBlk") or catches ("SigCgt") a signal. Raises OSError."""
-    status = Path(f"/proc/{pid}/status").read_text(errors="replace")
+    status = Path(f"/proc/{pid}/status").read_text(errors="replace")  # psutil has no signal masks
     bit = 1 << (number - 1)
     return any(int(digits, 16) & bit for digits in re.findall(rf"{mask}:\s*(\w+)", status))
 
 
 def _can_checkpoint(pid: int) -> bool:
-    """Checks that a process is the driver, and that it blocks or catches SIGUSR1. Raises OSError."""
-    is_driver = Path(f"/proc/{pid}/comm").read_bytes() == b"train\n"
+    """Checks that a process is the driver, and that it blocks or catches SIGUSR1. Raises OSError or psutil.Error."""
+    is_driver = psutil.Process(pid).name() == "train"
     return is_driver and any(_mask_has(pid, mask, signal.SIGUSR1) for mask in ("SigBlk", "SigCgt"))
-
-
-def _age_seconds(pid: int) -> float:
-    """Returns the seconds since a process started, or 0 if it is gone."""
-    try:
-        start_ticks = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[19])
-    except OSError:
-        return 0.0
-    return time.clock_gettime(time.CLOCK_BOOTTIME) - start_ticks / os.sysconf("SC_CLK_TCK")
 
 
 def request_checkpoint(process: subprocess.Popen) -> None:
@@ -93,10 +79,12 @@ def request_checkpoint(process: subprocess.Popen) -> None:
 
     A launcher that has none after _SECONDS_TO_START is taken to have remote ranks, and forwards the signal to them.
     """
-    deadline = time.monotonic() + _SECONDS_TO_START - _age_seconds(process.pid)
+    deadline = time.monotonic() + _SECONDS_TO_START
+    with contextlib.suppress(psutil.Error):
+        deadline -= max(0, time.time() - psutil.Process(process.pid).create_time())
     while process.poll() is None:
         for member in sorted(session_members(process.pid)):
-            with contextlib.suppress(OSError):
+            with contextlib.suppress(OSError, psutil.Error):
                 if _can_checkpoint(member):
                     os.kill(member, signal.SIGUSR1)
                     return
@@ -122,13 +110,11 @@ def suspend(process: subprocess.Popen) -> None:
 
 def local_ranks(leader: int) -> list[int]:
     """Returns the ranks on this host under the launcher `leader`: those of Open MPI, and the driver's with any MPI."""
-    members = session_members(leader)
     ranks = []
-    for pid, entry in processes().items():
-        with contextlib.suppress(OSError):
-            if pid in members and entry.name == "train":
-                ranks.append(pid)
-            elif entry.parent == leader and b"\0OMPI_COMM_WORLD_RANK=" in Path(f"/proc/{pid}/environ").read_bytes():
+    for pid in session_members(leader):
+        with contextlib.suppress(psutil.Error):
+            member = psutil.Process(pid)
+            if member.name() == "train" or (member.ppid() == leader and "OMPI_COMM_WORLD_RANK" in member.environ()):
                 ranks.append(pid)
     return ranks
 

@@ -6,13 +6,14 @@ import contextlib
 import datetime
 import fcntl
 import os
-import re
 import sys
 import tempfile
 import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
+
+import psutil
 
 SILENCE = 60.0  # seconds without a heartbeat after which a writer on another host or in a container counts as dead
 MAX_CLOCK_SKEW = 900.0  # seconds, as in bench/train/io/result_lock.h
@@ -112,16 +113,15 @@ def _process_may_live(running: Path, pid: int, started: str) -> bool:
             os.kill(pid, 0)
         if os.readlink("/proc/self") != str(os.getpid()):  # the /proc of another namespace
             return True
-        state, *fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        booted = float(re.findall(r"^btime (\d+)", Path("/proc/stat").read_text(), re.MULTILINE)[0])
+        process = psutil.Process(pid)
+        if process.status() in (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD):
+            return False
+        began = process.create_time()
         claimed = unix_time(started)
     except (ProcessLookupError, OverflowError):
         return False
-    except (OSError, ValueError, IndexError):
+    except (OSError, ValueError, psutil.Error):
         return True
-    if state in "ZX":  # a zombie
-        return False
-    began = booted + float(fields[18]) / os.sysconf("SC_CLK_TCK")
     # A younger process has reused the pid, unless the clock was set forward. Both times count whole seconds.
     return began <= claimed + 2 or _has_heartbeat(running)
 

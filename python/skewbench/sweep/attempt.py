@@ -15,6 +15,8 @@ import time
 from collections import deque
 from pathlib import Path
 
+import psutil
+
 from skewbench.launch import cleanup, foreground, launch, signals
 from skewbench.paths import WORK
 from skewbench.results import liveness
@@ -34,7 +36,7 @@ class Attempt:
         self.fraction_resumed = 0.0  # the work of earlier attempts
         self._output: deque[str] = deque(maxlen=driver.KEPT_LINES)
         self._started = time.monotonic()
-        self._cpu_ticks = 0
+        self._core_seconds = 0.0
         self._log = open(log, "ab", buffering=0)
 
         # Concurrent launchers would race for a shared session folder.
@@ -64,17 +66,17 @@ class Attempt:
         """Returns the CPU time of the launcher and its ranks. Valid until end().
 
         Call it regularly. After a non-zero exit, as for a checkpoint, mpirun kills the other ranks without waiting
-        for them, and their times vanish from /proc. So this returns the highest total that it has seen.
+        for them, and their times vanish. So this returns the highest total that it has seen.
         """
         launcher = self.process.pid
         descendants = sorted(set(signals.session_members(launcher)) - {launcher})
-        ticks = 0
+        seconds = 0.0
         for member in [launcher, *descendants]:  # parents first, or a rank that ends meanwhile would count twice
-            with contextlib.suppress(OSError):
-                fields = Path(f"/proc/{member}/stat").read_bytes().rpartition(b")")[2].split()
-                ticks += sum(map(int, fields[11:15]))  # user and system time, its own and its ended children's
-        self._cpu_ticks = max(self._cpu_ticks, ticks)
-        return self._cpu_ticks / os.sysconf("SC_CLK_TCK")
+            with contextlib.suppress(psutil.Error):
+                times = psutil.Process(member).cpu_times()
+                seconds += times.user + times.system + times.children_user + times.children_system
+        self._core_seconds = max(self._core_seconds, seconds)
+        return self._core_seconds
 
     def end(self) -> None:
         """Stops whatever is left of the processes, and reads the rest of their output."""

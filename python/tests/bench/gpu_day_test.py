@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from skewbench.launch import launch, mpi_launcher, signals
+from skewbench.launch import launch, mpi_launcher
 from skewbench.paths import ROOT
-from tests.fixture import BUILD, FolderTest, capture, wait_for, write_file
+from tests.fixture import BUILD, FolderTest, capture, processes, wait_for, write_file
 from tools import gtest_programs
 
 TEST = "../gpu/tests/kernels/conv2d/conv2d_cuda_test"
@@ -78,7 +78,7 @@ class GpuDayTest(FolderTest):
         text = self.day(1, "--seconds", "8", "--only", "mpirun.*a_cuda|bench_kernels|bench_train.*lenet$")
         self.assertRegex(text, r"\ntests +TIMEOUT .*\nkernels +PASSED")
         self.assertIn("last words", (self.out / "tests.txt").read_text())
-        self.assertNotIn(self.child(), signals.processes())
+        self.assertNotIn(self.child(), processes())
 
     def test_only_unfinished_commands_get_the_time_that_is_left_over(self):
         self.program("mpirun", f'[ ! -e "$GPU_DAY_BUILD/child" ] || exit 0; {HANG}')
@@ -102,7 +102,7 @@ class GpuDayTest(FolderTest):
             process.send_signal(signal.SIGTERM)
             self.assertRegex(process.communicate()[0], "tests +STOPPED")
         self.assertIn("last words", (self.out / "tests.txt").read_text())
-        self.assertNotIn(child, signals.processes())
+        self.assertNotIn(child, processes())
 
     def test_no_device_is_a_failure_only_on_a_machine_with_a_gpu(self):
         self.program("bench_kernels", "echo there is no CUDA device >&2; exit 1")

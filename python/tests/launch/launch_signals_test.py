@@ -9,10 +9,11 @@ import sys
 import time
 from pathlib import Path
 
+import psutil
 import pytest
 
 from skewbench.launch import mpi_launcher, signals
-from tests.fixture import wait_for, write_file
+from tests.fixture import processes, wait_for, write_file
 from tests.train.helpers import ENDLESS, SECONDS, words
 from tests.train.helpers import TRAIN as DRIVER
 
@@ -133,8 +134,8 @@ def test_one_rank_listens_on_nothing_and_obeys_signals(commands, way, number, co
             "driver": [DRIVER, *words(ENDLESS), "--out", "x.h5"],
         }[way]
     process = commands.start(*line)
-    processes = signals.processes()
-    names = {processes[pid].name for pid in commands.states() if pid in processes}
+    own = commands.states()
+    names = {name for pid, name in processes().items() if pid in own}
     assert "train" in names and not any(name.startswith(("mpi", "orte", "prte", "hydra")) for name in names)
     assert listening_addresses(commands.states()) == []
     commands.assert_ends(process, number, code)
@@ -159,7 +160,7 @@ def test_sigterm_saves_a_checkpoint(commands):
 @pytest.mark.parametrize("is_sweep", [False, True])
 def test_sigterm_to_all_processes_leaves_time_for_a_long_step(commands, is_sweep):
     process = commands.start(*([*SKEWBENCH, "sweep", "run", commands.sweep()] if is_sweep else TRAIN))
-    (launcher,) = (pid for pid, entry in signals.processes().items() if entry.parent == process.pid)
+    (launcher,) = (child.pid for child in psutil.Process(process.pid).children())
     ranks = signals.local_ranks(launcher)
     signals.send_signal(signal.SIGTERM, set(commands.states()) - {process.pid, *ranks})
     time.sleep(3)  # stands for the step; a terminated mpirun would kill the ranks within 2 s

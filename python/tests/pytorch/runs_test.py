@@ -17,13 +17,12 @@ import pytest
 import torch
 
 import skewbench
-from skewbench.launch import signals
 from skewbench.paths import ROOT
 from skewbench.pytorch import pickled_task
 from skewbench.results import results_file
 from skewbench.sweep import sweep_file
 from skewbench.sweep.expansion import expand
-from tests.fixture import capture, wait_for, write_file
+from tests.fixture import capture, processes, wait_for, write_file
 
 QUADRATICS = dict(dataset="quadratics", workers=2, ranks=1, progress=False)
 CELL = """
@@ -252,7 +251,7 @@ def test_a_callback_observes_a_run_under_way_and_may_end_it(folder, monkeypatch)
 
 def processes_in(folder):
     found = []
-    for pid in signals.processes():
+    for pid in processes():
         with contextlib.suppress(OSError):
             if Path(os.readlink(f"/proc/{pid}/cwd")) == folder:
                 found.append(pid)

@@ -12,7 +12,7 @@ import pytest
 
 from skewbench.bench import comm_results
 from skewbench.launch import mpi_launcher, processors, signals
-from tests.fixture import write_file
+from tests.fixture import processes, write_file
 from tests.sweep.fake_driver import Workspace, stem
 from tests.sweep.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
 from tests.train.helpers import BITS, ENDLESS, TRAIN, contents, words
@@ -77,9 +77,9 @@ class SubmittedCase:
     def ranks(self):
         wanted = {f"SLURM_CONF={self.folder}/slurm.conf".encode(), f"SLURM_ARRAY_TASK_ID={self.seed}".encode()}
         found = []
-        for pid, entry in signals.processes().items():
+        for pid, name in processes().items():
             with contextlib.suppress(OSError):  # it ended meanwhile
-                if entry.name == "train" and wanted <= set(Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")):
+                if name == "train" and wanted <= set(Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")):
                     found.append(pid)
         return found
 

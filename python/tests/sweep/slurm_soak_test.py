@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 from skewbench.launch import signals
-from tests.fixture import write_file
+from tests.fixture import processes, write_file
 from tests.sweep.slurm_helpers import PREEMPTION, WHY_NOT, queue, skewbench
 from tests.train.helpers import BITS, contents
 from tools.slurm_on_host import LocalSlurm
@@ -58,8 +58,8 @@ def job_variables(cluster, pid):
 
 def suspend_a_training_rank(cluster, delay):
     """Returns a Victim or None. It is suspended so that its case cannot finish before the fault, on any machine."""
-    for pid, entry in signals.processes().items():
-        variables = job_variables(cluster, pid) if entry.name == "train" else {}
+    for pid, name in processes().items():
+        variables = job_variables(cluster, pid) if name == "train" else {}
         if not variables or not is_training(pid):
             continue
         time.sleep(delay)
@@ -97,8 +97,8 @@ def kill_job(cluster, victim):
 
 def fail_node(cluster, victim):
     """The node's ranks die without a warning, and Slurm finds the node down."""
-    for pid, entry in signals.processes().items():
-        if entry.name == "train" and job_variables(cluster, pid).get("SLURMD_NODENAME") == victim.node:
+    for pid, name in processes().items():
+        if name == "train" and job_variables(cluster, pid).get("SLURMD_NODENAME") == victim.node:
             signals.send_signal(signal.SIGKILL, [pid])
     cluster.ask("scontrol", "update", f"nodename={victim.node}", "state=down", "reason=test")
     cluster.ask("scontrol", "update", f"nodename={victim.node}", "state=resume")
@@ -107,7 +107,7 @@ def fail_node(cluster, victim):
 def inject(cluster, fault, delay):
     victim = cluster.wait("a case under way", lambda: suspend_a_training_rank(cluster, delay), seconds=200)
     fault(cluster, victim)
-    cluster.wait(f"the effect of {fault.__name__}", lambda: victim.rank not in signals.processes(), seconds=200)
+    cluster.wait(f"the effect of {fault.__name__}", lambda: victim.rank not in processes(), seconds=200)
 
 
 def results(folder):

@@ -10,11 +10,11 @@ import sys
 import pytest
 
 from skewbench import Error, paths
-from skewbench.launch import mpi_launcher, processors, signals
+from skewbench.launch import mpi_launcher, processors
 from skewbench.sweep import sweep_file
 from skewbench.sweep.expansion import expand
 from skewbench.sweep.runner import Runner, Settings, Task
-from tests.fixture import TIMEOUT, wait_for
+from tests.fixture import TIMEOUT, processes, wait_for
 from tests.results.example_results import write_example
 from tests.sweep.fake_driver import TRAIN, Workspace, stem
 
@@ -82,7 +82,7 @@ def test_a_case_is_killed_at_the_time_limit(work):
     work.write('[[grid]]\nskew = ["hang", "fail"]\n')
     output = work.sweep("run", "--timeout", "2", code=1)
     assert "still running after 2 s" in output
-    assert work.hanging()[0] not in signals.processes()
+    assert work.hanging()[0] not in processes()
     assert work.starts() == ["hang", "fail"]
 
 
@@ -103,7 +103,7 @@ def test_no_driver_outlives_a_killed_runner(work):
     with work.start("run", "--jobs", "2") as process:
         drivers = work.hanging(2)
         process.kill()
-    wait_for(lambda: signals.processes().keys().isdisjoint(drivers))
+    wait_for(lambda: processes().keys().isdisjoint(drivers))
     assert work.starts() == ["hang", "hang"]
 
 

@@ -19,7 +19,7 @@ import h5py
 from skewbench.bench import comm_results
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch, signals
-from tests.fixture import BUILD, ROOT, capture, wait_for
+from tests.fixture import BUILD, ROOT, capture, processes, wait_for
 from tests.train.helpers import (
     COMMAND,
     ENDLESS,
@@ -319,7 +319,7 @@ class Command(HostsTest):
 
         first.kill()
         first.communicate(timeout=SECONDS)
-        wait_for(lambda: not on_hosts & set(signals.processes()))
+        wait_for(lambda: not on_hosts & set(processes()))
 
     def test_a_wrong_rate_gets_one_line(self):
         code, output = capture(self.command("--hosts", "1", "--rate", "1gbot", "--", "true"))
