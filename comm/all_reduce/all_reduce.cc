@@ -13,9 +13,8 @@ template <class T>
 AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter,
                         int64_t count, std::optional<Method> method)
     : transport_(transport), placement_(placement), meter_(meter), count_(count), method_(method),
-      buffer_(transport.memory()), result_(transport.memory()) {
+      buffer_(transport.memory()), result_(transport.memory(), std::max<int64_t>(count, 0)) {
   REQUIRE(count > 0, "an all-reduce needs at least one element, not {}", count);
-  result_.at_least(count);
   all_workers_.resize(static_cast<std::size_t>(placement.workers()));
   std::iota(all_workers_.begin(), all_workers_.end(), 0);
 }
@@ -178,13 +177,14 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
     method_ = choose_method(placement_, transport_.communicator().hosts(), count_, sizeof(T),
                             transport_.memory().on_device());
   meter_.clock.announce_times();
+  result_.place(placement_, all_workers_, source);
   if (method_->kind == Method::library)
     sum_by_library(weight, source);
   else
     sum_in_fixed_order(RankGroups(method_->groups, placement_, count_), all_workers_, weight, source);
   count_payload();
   meter_.clock.run_collective(topology::Collective::mean, static_cast<double>(count_) * sizeof(T), wait_mode);
-  return result_.data();
+  return result_.commit();
 }
 
 template <class T>
@@ -192,12 +192,13 @@ const T* AllReduce<T>::combine_among(const std::vector<int>& members, const std:
                                      const exchange::VectorOf<const T>& source) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   meter_.clock.announce_times();
+  result_.place(placement_, members, source);
   sum_in_fixed_order(RankGroups({0}, placement_, count_), members, weight, source);
   const int64_t bytes = count_ * static_cast<int64_t>(sizeof(T));
   for (const int i : members)
     if (placement_.hosts(i)) meter_.ledger.to_all(i).payload += 2 * bytes;
   meter_.clock.run_mean_among(members, static_cast<double>(bytes), static_cast<double>(bytes));
-  return result_.data();
+  return result_.commit();
 }
 
 template class AllReduce<float>;

@@ -11,6 +11,7 @@
 #include "comm/all_reduce/method.h"
 #include "comm/all_reduce/rank_groups.h"
 #include "comm/all_reduce/rank_round.h"
+#include "comm/all_reduce/result_vector.h"
 #include "comm/exchange/meter.h"
 #include "comm/exchange/placement.h"
 #include "comm/exchange/transport.h"
@@ -31,6 +32,7 @@ class AllReduce {
 
   /// Collective. Returns sum_i weight[i] * source(i) over all n workers.
   /// The workers of a rank share one result, which is in the transport's memory and valid until the next call.
+  /// It may be a source of that call, which costs a copy.
   const T* combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source,
                    exchange::WaitMode wait_mode = exchange::WaitMode::now);
 
@@ -66,7 +68,7 @@ class AllReduce {
   std::vector<int> all_workers_;
   RankRound round_{transport_, meter_};
   Buffer<std::byte> buffer_;  // this rank's slices of other ranks' vectors, unless read in place
-  Buffer<T> result_;          // [count]
+  ResultVector<T> result_;    // [count]
 };
 
 /// The same sum for all workers in one process.

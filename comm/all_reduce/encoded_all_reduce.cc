@@ -22,6 +22,7 @@ EncodedAllReduce<T>::EncodedAllReduce(exchange::Transport& transport, const exch
       arrived_(transport.memory()), gathered_(transport.memory(), plan_.words(plan_.all())),
       result_(transport.memory(), encoding.count()) {
   for (int group = 0; group < plan_.groups(); ++group) all_groups_.push_back(group);
+  for (int i = own_.first; i < own_.last; ++i) local_workers_.push_back(i);
 }
 
 template <class T>
@@ -235,6 +236,7 @@ template <class T>
 const T* EncodedAllReduce<T>::combine(const std::vector<double>& weight, const exchange::VectorOf<const T>& source) {
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   meter_.clock.announce_times();
+  result_.place(placement_, local_workers_, source);
   if (plan_.group_size() == 1) {
     encode_vectors(all_groups_, source);
     reduce_scatter(all_groups_, weight);
@@ -245,7 +247,7 @@ const T* EncodedAllReduce<T>::combine(const std::vector<double>& weight, const e
   all_gather();
   for (int i = own_.first; i < own_.last; ++i) meter_.ledger.to_all(i).payload += plan_.payload(i);
   advance_clock();
-  return result_.data();
+  return result_.commit();
 }
 
 template <class T>
@@ -255,6 +257,7 @@ const T* EncodedAllReduce<T>::combine_among(const std::vector<int>& members, con
   const exchange::PhaseTimer timer(meter_, exchange::Phase::exchange);
   const Encoding upload = plan_.encoding(plan_.all()), download(upload.type(), upload.count(), upload.rounded());
   meter_.clock.announce_times();
+  result_.place(placement_, members, source);
   encode_vectors(members, source);
   reduce_scatter(members, weight);
   all_gather();
@@ -262,7 +265,7 @@ const T* EncodedAllReduce<T>::combine_among(const std::vector<int>& members, con
   for (const int i : members)
     if (placement_.hosts(i)) meter_.ledger.to_all(i).payload += up + down;
   meter_.clock.run_mean_among(members, static_cast<double>(up), static_cast<double>(down));
-  return result_.data();
+  return result_.commit();
 }
 
 template class EncodedAllReduce<float>;

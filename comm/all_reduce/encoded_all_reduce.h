@@ -18,6 +18,7 @@
 
 #include "comm/all_reduce/encoded_plan.h"
 #include "comm/all_reduce/rank_round.h"
+#include "comm/all_reduce/result_vector.h"
 #include "comm/exchange/meter.h"
 #include "comm/exchange/placement.h"
 #include "comm/exchange/transport.h"
@@ -67,7 +68,7 @@ class EncodedAllReduce {
   exchange::Meter& meter_;
   const EncodedPlan plan_;
   const Interval own_, own_groups_;  // this rank's workers, and the groups that have any of them
-  std::vector<int> all_groups_;
+  std::vector<int> all_groups_, local_workers_;
   std::vector<std::vector<int>> hosts_;  // the ranks of each
   std::optional<double> grouped_seconds_;
   RankRound round_{transport_, meter_};
@@ -75,7 +76,7 @@ class EncodedAllReduce {
   Buffer<uint32_t> messages_;  // [local group][word]
   Buffer<uint32_t> arrived_;   // this rank's slices of remote messages, unless read in place
   Buffer<uint32_t> gathered_;  // the encoded result
-  Buffer<T> result_;
+  ResultVector<T> result_;
 };
 
 /// EncodedAllReduce::combine() for all workers in one process.

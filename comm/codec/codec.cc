@@ -4,6 +4,7 @@
 #include <cmath>
 #include <type_traits>
 
+#include "base/addresses.h"
 #include "base/error.h"
 #include "kernels/device/queue.h"
 
@@ -56,6 +57,7 @@ Codec<T>::Codec(const Choice& choice, const Layout& layout, int64_t exchanged, M
     std::vector<quantize::Segment>& segments = is_raw ? raw : coded;
     segments.push_back({tensor.offset, tensor.length, words_});
     if (!is_raw) ++coded_;
+    length_ = tensor.offset + tensor.length;
     words_ += is_raw ? tensor.length * static_cast<int64_t>(sizeof(T)) / 4 : tensor_codec_->words(tensor.length);
     sent += fmt::format(", {} {} {}", tensor.name, tensor.offset, tensor.length);
   }
@@ -121,7 +123,14 @@ void Codec<T>::copy_raw(quantize::TransferKind kind, const void* from, void* to,
 }
 
 template <class T>
+void Codec<T>::require_disjoint(const T* x, const uint32_t* message) const {
+  REQUIRE(!addresses_of(x, length_).overlap(addresses_of(message, words_)),
+          "a vector of {} elements overlaps its message of {} words; each needs its own memory", length_, words_);
+}
+
+template <class T>
 void Codec<T>::encode(int64_t round, int worker, const T* x, uint32_t* message) {
+  require_disjoint(x, message);
   REQUIRE(scales() == 0 || agreed_ == round, "worker {} encodes round {} before the workers agreed on its scales",
           worker, round);
   REQUIRE(scales() == 0 || proposed_.contains(worker), "worker {} encodes round {} without having proposed its scales",
@@ -177,6 +186,7 @@ void Codec<T>::decode_part(int64_t round, const uint32_t* message, const Part& p
 template <class T>
 void Codec<T>::decode(int64_t round, std::span<const uint32_t> message, T* out) {
   check_header(round, message);
+  require_disjoint(out, message.data());
   for (const Part& part : parts_) decode_part(round, message.data(), part, {0, part.count}, out + part.offset);
 }
 
@@ -201,6 +211,7 @@ const T* Codec<T>::decode_block(int64_t round, std::span<const uint32_t> message
 
 template <class T>
 int64_t Codec<T>::subtract_sparse(int64_t round, const uint32_t* message, T* x) {
+  require_disjoint(x, message);
   const auto factor = static_cast<T>(-weight());
   int64_t done = 0;
   for (const Part& part : parts_) {

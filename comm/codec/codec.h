@@ -7,6 +7,7 @@
 // bf16, int8 and int4 treat all parameters as one tensor, so they read and write the zeros in its gaps.
 // Doubles are rounded to float before encoding, except by the codec `none`. Host and device produce the same bytes.
 // On a device, each launch covers all tensors, and only propose() synchronises.
+// A call throws if its vector and its message overlap.
 // comm/compressed sends the messages and implements error feedback.
 #pragma once
 
@@ -68,6 +69,7 @@ class Codec {
   const float* rounded(const Part& part, const T* x);
   void split_into_blocks(int64_t exchanged);
   void copy_raw(quantize::TransferKind kind, const void* from, void* to, int64_t count);
+  void require_disjoint(const T* x, const uint32_t* message) const;
   Header round_header(int64_t round) const;
   void check_header(int64_t round, std::span<const uint32_t> message) const;
   void decode_part(int64_t round, const uint32_t* message, const Part& part, Range range, T* out);
@@ -76,6 +78,7 @@ class Codec {
   Memory memory_;
   uint64_t seed_;
   int64_t words_, coded_ = 0;  // coded_: the number of leading tensors that are compressed
+  int64_t length_ = 0;         // up to the end of the last exchanged tensor
   quantize::SegmentTable coded_table_{memory_}, raw_table_{memory_};
   std::vector<Part> parts_;
   std::vector<Range> blocks_;

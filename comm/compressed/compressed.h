@@ -32,6 +32,7 @@ class Compressed {
   void run(int64_t phase, const exchange::VectorOf<const T>& source);
 
   /// add() computes out(i) += sum_j w_ij q_j for every local worker i with a non-empty row. Call it once after run().
+  /// Outputs may overlap the sources, and each other: a shared element receives all of its addends.
   struct Sum {
     const topology::MixingMatrix& weights;
     exchange::VectorOf<T> out;

@@ -50,7 +50,7 @@ int Exchange::open(Channel channel) {
   // Lists a complete graph, so that one that is too large fails during set-up.
   topology_.graph(0, channel.lane).edges();
   ChannelState opened;
-  opened.buffer = Buffer<std::byte>(channel.location == Location::compute ? memory() : Memory());
+  opened.buffer = Buffer<std::byte>(memory_of(channel));
   opened.spec = std::move(channel);
   channels_.push_back(std::move(opened));
   return static_cast<int>(channels_.size()) - 1;
@@ -75,7 +75,25 @@ void Exchange::post(int handle, int from, int to, Slice slice) {
   REQUIRE(slice.count >= 0 && (slice.count == 0 || !slice.lost()), "worker {} posts {} elements from {} on channel {}",
           from, slice.count, slice.data, channel.spec.name);
   if (slice.count == 0) slice.data = &kEmptyMessage;
+  const int64_t bytes = slice.count * channel.spec.element_bytes;
+  if (is_in_own_buffers(addresses_of(slice.as<std::byte>(), bytes))) {
+    const Memory location = memory_of(channel.spec);
+    // The arena reuses only allocations of equal size.
+    std::byte* const copy =
+        channel.posted_copies.emplace_back(location, channel.spec.bound * channel.spec.element_bytes).data();
+    location.copy(copy, slice.data, bytes);
+    slice.data = copy;
+  }
   channel.posts.push_back({from, to, slice});
+}
+
+bool Exchange::is_in_own_buffers(Addresses message) const {
+  const auto holds = [&](const Buffer<std::byte>& buffer) {
+    return message.overlap(addresses_of(buffer.data(), buffer.size()));
+  };
+  return std::ranges::any_of(channels_, [&](const ChannelState& channel) {
+    return holds(channel.buffer) || std::ranges::any_of(channel.sent_copies, holds);
+  });
 }
 
 /// Makes the posted slices the messages of this round. Throws if a worker with receivers has not posted.
@@ -90,6 +108,7 @@ void Exchange::take_posts(ChannelState& channel) {
     channel.sent[static_cast<std::size_t>(at)] = post.slice;
   }
   channel.posts.clear();
+  channel.sent_copies = std::exchange(channel.posted_copies, {});
   for (int from = placement_.first(); from < placement_.last(); ++from)
     for (const int to : graph.out(from)) {
       REQUIRE(!sent(channel, from, to).lost(), "worker {} has no message for {} on channel {} in round {}", from, to,

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "base/addresses.h"
 #include "comm/exchange/meter.h"
 #include "comm/exchange/mpi_support.h"
 #include "comm/exchange/placement.h"
@@ -67,6 +68,7 @@ class Exchange {
 
   /// Posts a local worker's message for the next round of a per_worker channel. The memory must not change while
   /// a receiver may read it. Local receivers read it in place, until the channel's next begin().
+  /// It may be a message from received() that is still valid. That is copied if the next round could overwrite it.
   void post(int channel, int worker, Slice slice);
   /// Posts the message for one edge of a per_edge channel.
   void post(int channel, int from, int to, Slice slice);
@@ -145,6 +147,7 @@ class Exchange {
     std::vector<Slice> sent;     // of the last round: [local worker], or [edge of the graph]
     Buffer<std::byte> buffer;    // messages from other ranks
     std::vector<Slice> arrived;  // [incoming remote edge of the plan]
+    std::vector<Buffer<std::byte>> posted_copies, sent_copies;  // of received messages in `posts` and in `sent`
     int64_t round = -1;
     const ChannelPlan* plan = nullptr;
   };
@@ -165,6 +168,7 @@ class Exchange {
   const PhasePlan& phase_plan(int64_t phase);
   void start(int64_t round, int64_t phase, const std::vector<int>& channels);
   void exchange_lengths(const PhasePlan& phase, const std::vector<int>& channels);
+  bool is_in_own_buffers(Addresses message) const;
   void take_posts(ChannelState& channel);
   void assign_buffers(ChannelState& channel);
   void add_messages(ChannelState& channel);
@@ -179,6 +183,7 @@ class Exchange {
   bool is_on_device(const ChannelState& channel) const {
     return channel.spec.location == Location::compute && memory().on_device();
   }
+  Memory memory_of(const Channel& channel) const { return channel.location == Location::compute ? memory() : Memory(); }
   Transport& host() { return host_transport_ ? *host_transport_ : *transport_; }
   const Transport& channel_transport(const ChannelState& channel) const {
     return host_transport_ && !is_on_device(channel) ? *host_transport_ : *transport_;

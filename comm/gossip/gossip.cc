@@ -260,7 +260,7 @@ void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
         inputs.clear();
         for (std::size_t k = 0; k < weights.worker.size(); ++k)
           inputs.push_back(input(v, lane, weights.worker[k], i, begin, static_cast<T>(weights.weight[k])));
-        sums_.add({inputs, length, vectors_[static_cast<std::size_t>(v)].destination(i) + lane + begin * lanes, lanes});
+        sums_.add({inputs, length, output(v, i) + lane + begin * lanes, lanes});
       }
   sums_.flush();
 }
@@ -291,7 +291,7 @@ void Gossip<T>::mix_differences(int lane, int i) {
   const int lanes = exchange_.topology().lanes;
   const low_precision::Encoding& encoding = encodings_[lane];
   const T* const x = vectors_[0].source(i) + lane;
-  T* const mixed = vectors_[0].destination(i) + lane;
+  T* const mixed = output(0, i) + lane;
   T* const correction = exchange_.state().template worker<T>(differences_[lane].correction, i).data();
   if (const int64_t statistics = encoding.count() - encoding.rounded(); statistics > 0)
     memory.zero(correction + encoding.rounded(), statistics * int64_t{sizeof(T)});
@@ -309,16 +309,17 @@ template <class T>
 void Gossip<T>::mix_encoded(int vector, int lane, int i) {
   if (!differences_.empty()) return mix_differences(lane, i);
   const auto messages = weighted_messages(vector, lane, i);
-  const auto& [source, destination] = vectors_[vector];
-  device::run(exchange_.memory(), low_precision::BasicDecodeSum<T>{encodings_[lane], messages, source(i) + lane,
-                                                                   destination(i) + lane, exchange_.topology().lanes});
+  const T* const x = vectors_[vector].source(i) + lane;
+  device::run(exchange_.memory(),
+              low_precision::BasicDecodeSum<T>{encodings_[lane], messages, x, output(vector, i) + lane,
+                                               exchange_.topology().lanes});
 }
 
 template <class T>
-void Gossip<T>::mix_numbers() {
+std::vector<double> Gossip<T>::mixed_numbers() {
   const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
   const exchange::Placement& placement = exchange_.placement();
-  std::vector<double> next;  // local neighbours still need the old values
+  std::vector<double> next;
   for (int i = placement.first(); i < placement.last(); ++i) {
     const topology::MixingRow& weights = row(0, i);
     next.push_back(0);
@@ -328,8 +329,25 @@ void Gossip<T>::mix_numbers() {
           weights.weight[k] * *(j == i ? number_(i) : exchange_.received(number_channel_, j, i).template as<double>());
     }
   }
-  for (int i = placement.first(); i < placement.last(); ++i)
-    *number_(i) = next[static_cast<std::size_t>(i - placement.first())];
+  return next;
+}
+
+template <class T>
+void Gossip<T>::place_outputs() {
+  const int first = exchange_.placement().first(), last = exchange_.placement().last();
+  outputs_.clear();
+  for (const auto& [source, destination] : vectors_)
+    for (int i = first; i < last; ++i) {
+      outputs_.add_input(source(i));
+      outputs_.add(i, destination(i));
+    }
+  for (int i = first; number_ && i < last; ++i) outputs_.add_number(i, number_(i));
+  outputs_.place();
+}
+
+template <class T>
+T* Gossip<T>::output(int vector, int worker) {
+  return outputs_[vector * exchange_.placement().local() + (worker - exchange_.placement().first())];
 }
 
 template <class T>
@@ -355,17 +373,21 @@ void Gossip<T>::await_and_mix_encoded() {
 
 template <class T>
 void Gossip<T>::end() {
+  place_outputs();
   if (encodings_.empty())
     await_and_mix();
   else
     await_and_mix_encoded();
-  if (number_) mix_numbers();
+  const std::vector<double> numbers = number_ ? mixed_numbers() : std::vector<double>();
   exchange_.release();
   const exchange::Placement& placement = exchange_.placement();
-  for (const auto& [source, destination] : vectors_)
+  for (int v = 0; v < std::ssize(vectors_); ++v)
     for (int i = placement.first(); length_ > count_ && i < placement.last(); ++i)
-      exchange_.memory().copy(destination(i) + count_, source(i) + count_,
+      exchange_.memory().copy(output(v, i) + count_, vectors_[v].source(i) + count_,
                               (length_ - count_) * static_cast<int64_t>(sizeof(T)));
+  outputs_.require_disjoint(exchange_.communicator());
+  outputs_.commit();
+  for (int k = 0; k < std::ssize(numbers); ++k) *number_(placement.first() + k) = numbers[k];
 }
 
 template <class T>

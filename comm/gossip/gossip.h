@@ -33,14 +33,15 @@
 #include <vector>
 
 #include "comm/exchange/exchange.h"
+#include "comm/exchange/outputs.h"
 #include "comm/exchange/worker_vectors.h"
 #include "kernels/mix/mix.h"
 #include "kernels/quantize/low_precision.h"
 
 namespace skewbench::gossip {
 
-/// Input and output vectors of the local workers. A destination must not overlap any source,
-/// because sources are read in place.
+/// Input and output vectors of the local workers. Destinations may overlap sources, which costs a copy.
+/// If destinations or numbers overlap each other, the round ends and then throws (comm/exchange/outputs.h).
 template <class T>
 struct Averaged {
   exchange::VectorOf<const T> source;
@@ -91,7 +92,9 @@ class Gossip {
   const topology::MixingRow& row(int lane, int worker);
   mix::Input<T> input(int vector, int lane, int from, int to, int64_t begin, T weight) const;
   void mix_vectors(int64_t begin, int64_t end);
-  void mix_numbers();
+  std::vector<double> mixed_numbers();
+  void place_outputs();
+  T* output(int vector, int worker);
   Buffer<uint32_t>& encoded(int vector, int lane, int worker);
   void encode_difference(int lane, int worker);
   void encode_vectors(bool with_remote_receivers);
@@ -104,6 +107,8 @@ class Gossip {
 
   exchange::Exchange& exchange_;
   int64_t count_, length_;
+  exchange::Outputs<T> outputs_{exchange_.memory(), length_};  // [vector][local worker]
+
   std::vector<int> channels_;                    // [vector][lane], opened on demand
   std::vector<Buffer<T>> packed_;                // [vector][lane][local worker], allocated on demand
   std::vector<topology::MixingMatrix> weights_;  // [phase * lanes + lane]
@@ -128,7 +133,7 @@ class Gossip {
 
 /// The same round for all workers in one process: x[i] -> mixed[i], each of `count` elements.
 template <class T>
-void gossip_ref(const topology::Topology& topology, int64_t phase, const std::vector<std::vector<T>>& x,
+void gossip_ref(const topology::Topology& topology, int64_t phase, std::vector<std::vector<T>> x,
                 std::vector<std::vector<T>>& mixed,
                 const std::function<bool(int from, int to, int lane)>& is_lost = nullptr);
 

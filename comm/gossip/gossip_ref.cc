@@ -5,7 +5,7 @@
 namespace skewbench::gossip {
 
 template <class T>
-void gossip_ref(const topology::Topology& topology, int64_t step, const std::vector<std::vector<T>>& x,
+void gossip_ref(const topology::Topology& topology, int64_t step, std::vector<std::vector<T>> x,
                 std::vector<std::vector<T>>& mixed, const std::function<bool(int, int, int)>& is_lost) {
   mixed = x;
   for (int lane = 0; lane < topology.lanes; ++lane) {
@@ -92,9 +92,9 @@ auto DifferenceGossipReference::step(Vectors x) -> Vectors {
 template std::vector<std::vector<float>> encoded_gossip_ref(const topology::Topology&, int64_t,
                                                             const low_precision::Encoding&,
                                                             std::vector<std::vector<float>>);
-template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<float>>&,
+template void gossip_ref(const topology::Topology&, int64_t, std::vector<std::vector<float>>,
                          std::vector<std::vector<float>>&, const std::function<bool(int, int, int)>&);
-template void gossip_ref(const topology::Topology&, int64_t, const std::vector<std::vector<double>>&,
+template void gossip_ref(const topology::Topology&, int64_t, std::vector<std::vector<double>>,
                          std::vector<std::vector<double>>&, const std::function<bool(int, int, int)>&);
 
 }  // namespace skewbench::gossip

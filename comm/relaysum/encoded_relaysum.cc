@@ -11,7 +11,8 @@ namespace skewbench::relaysum {
 template <class T>
 EncodedRelaySum<T>::EncodedRelaySum(exchange::Exchange& exchange, const codec::Choice& choice, const Layout& layout,
                                     int64_t count, uint64_t seed, const T* origin)
-    : exchange_(exchange), stride_(exchange.topology().lanes), change_(exchange.memory()), decoded_(exchange.memory()) {
+    : exchange_(exchange), outputs_(exchange.memory(), count), stride_(exchange.topology().lanes),
+      change_(exchange.memory()), decoded_(exchange.memory()) {
   require_trees(exchange.topology());
   REQUIRE(!exchange.loses_messages(), "RelaySum with codec {} does not tolerate message loss", choice.canonical_name());
   if (!choice.is_low_precision()) {
@@ -185,6 +186,8 @@ void EncodedRelaySum<T>::finish_round(const std::vector<Result>& results) {
     sums.flush(/*tiles=*/ceil_div(lanes_.front().length, change_.size()));
   }
   exchange_.release();
+  outputs_.require_disjoint(exchange_.communicator());
+  outputs_.commit();
 }
 
 /// Returns C_i = 1 + sum_j c_ji of all workers.
@@ -217,6 +220,7 @@ auto EncodedRelaySum<T>::value_and_received(const Lane& lane, int i, T weight) -
 template <class T>
 void EncodedRelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference) {
   const exchange::Placement& placement = exchange_.placement();
+  place_averages(outputs_, placement, source_, destination, reference);
   std::vector<std::vector<int64_t>> counts;  // [lane][worker]
   for (const Lane& lane : lanes_) counts.push_back(totals(lane));
   std::vector<Result> results;
@@ -228,7 +232,7 @@ void EncodedRelaySum<T>::end(const exchange::VectorOf<T>& destination, const exc
       if (lane.origin.size() > 0) inputs.push_back({lane.origin.data(), 1, (count - 1) / all});
       if (const T* const missing = count < all ? reference(i) : nullptr)
         inputs.push_back({missing + lane.id, stride_, (all - count) / all});
-      results.push_back({lane, std::move(inputs), destination(i) + lane.id});
+      results.push_back({lane, std::move(inputs), outputs_[i - placement.first()] + lane.id});
     }
   finish_round(results);
 }
@@ -236,9 +240,14 @@ void EncodedRelaySum<T>::end(const exchange::VectorOf<T>& destination, const exc
 template <class T>
 void EncodedRelaySum<T>::add_relayed(const exchange::VectorOf<T>& value) {
   begin(value);
+  const int first = exchange_.placement().first(), last = exchange_.placement().last();
+  outputs_.clear();  // The values are not listed as inputs, because a tile is read before it is written.
+  for (int i = first; i < last; ++i) outputs_.add(i, value(i));
+  outputs_.place();
   std::vector<Result> results;
-  for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
-    for (const Lane& lane : lanes_) results.push_back({lane, value_and_received(lane, i, 1), value(i) + lane.id});
+  for (int i = first; i < last; ++i)
+    for (const Lane& lane : lanes_)
+      results.push_back({lane, value_and_received(lane, i, 1), outputs_[i - first] + lane.id});
   finish_round(results);
 }
 

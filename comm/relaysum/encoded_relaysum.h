@@ -19,6 +19,7 @@
 
 #include "comm/codec/codec.h"
 #include "comm/exchange/exchange.h"
+#include "comm/exchange/outputs.h"
 #include "comm/exchange/worker_vectors.h"
 #include "kernels/mix/mix.h"
 #include "kernels/quantize/low_precision.h"
@@ -38,7 +39,7 @@ class EncodedRelaySum {
   void begin(exchange::VectorOf<const T> source);
   void end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
 
-  /// Collective. A round that does not average: v_i += sum_j hat_ji.
+  /// Collective. A round that does not average: v_i += sum_j hat_ji. Throws as end() does if the values overlap.
   void add_relayed(const exchange::VectorOf<T>& value);
 
  private:
@@ -82,6 +83,7 @@ class EncodedRelaySum {
   Inputs value_and_received(const Lane& lane, int worker, T weight);
 
   exchange::Exchange& exchange_;
+  exchange::Outputs<T> outputs_;          // [local worker]
   const int stride_;                      // the number of lanes
   std::optional<codec::Codec<T>> codec_;  // for other codecs than bf16, int8 and int4
   std::deque<Lane> lanes_;
@@ -101,7 +103,7 @@ class EncodedRelaySumReference {
   EncodedRelaySumReference(const topology::Topology& topology, const low_precision::Encoding& encoding,
                            std::vector<T> origin = {});
   /// As RelaySumReference::step().
-  void step(const Vectors& value, const Vectors& reference, Vectors& average);
+  void step(Vectors value, Vectors reference, Vectors& average);
 
  private:
   struct Estimate {

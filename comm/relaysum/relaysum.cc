@@ -20,7 +20,8 @@ void require_trees(const topology::Topology& topology) {
 }
 
 template <class T>
-RelaySum<T>::RelaySum(exchange::Exchange& exchange, int64_t count) : exchange_(exchange) {
+RelaySum<T>::RelaySum(exchange::Exchange& exchange, int64_t count)
+    : exchange_(exchange), outputs_(exchange.memory(), count) {
   const topology::Topology& topology = exchange.topology();
   require_trees(topology);
   StateTable& state = exchange.state();
@@ -148,6 +149,7 @@ void RelaySum<T>::add_messages(bool to_other_ranks, int64_t begin, int64_t end) 
 /// which then find them and the sources in the cache. A device forms them first, while the other messages travel.
 template <class T>
 void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference) {
+  place_averages(outputs_, exchange_.placement(), source_, destination, reference);
   const bool on_device = exchange_.memory().on_device();
   if (on_device) {
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
@@ -157,7 +159,7 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
     const int64_t end = exchange_.await(begin * static_cast<int64_t>(sizeof(T))) / static_cast<int64_t>(sizeof(T));
     const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::mix);
     if (!on_device) add_messages(/*to_other_ranks=*/false, begin, end);
-    add_averages(begin, end, destination, reference);
+    add_averages(begin, end, reference);
     sums_.flush();
     begin = end;
   }
@@ -167,13 +169,14 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
   exchange_.release();
   for (const Lane& lane : lanes_) exchange_.state().swap(lane.last_messages, lane.new_messages);
   ++rounds();
+  outputs_.require_disjoint(exchange_.communicator());
+  outputs_.commit();
 }
 
 /// Adds x_i of every local worker to the sums, for elements [begin, end) of each lane.
 /// The lanes of a destination follow each other, so that it is written in one pass.
 template <class T>
-void RelaySum<T>::add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
-                               const exchange::VectorOf<const T>& reference) {
+void RelaySum<T>::add_averages(int64_t begin, int64_t end, const exchange::VectorOf<const T>& reference) {
   const exchange::Placement& placement = exchange_.placement();
   const int64_t round = rounds(), stride = exchange_.topology().lanes;
   std::vector<mix::Input<T>> inputs;
@@ -191,7 +194,7 @@ void RelaySum<T>::add_averages(int64_t begin, int64_t end, const exchange::Vecto
       }
       if (const T* const missing = count < all ? reference(i) : nullptr)
         inputs.push_back({missing + offset, stride, static_cast<T>(all - count) / static_cast<T>(all)});
-      sums_.add({inputs, length, destination(i) + offset, stride});
+      sums_.add({inputs, length, outputs_[i - placement.first()] + offset, stride});
     }
 }
 

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "comm/exchange/exchange.h"
+#include "comm/exchange/outputs.h"
 #include "comm/exchange/worker_vectors.h"
 #include "kernels/mix/mix.h"
 
@@ -22,6 +23,22 @@ namespace skewbench::relaysum {
 
 /// Throws unless all graphs are trees. On a cycle, a value would be counted repeatedly.
 void require_trees(const topology::Topology& topology);
+
+/// Places the destinations of a round. An average reads each element of its own reference before it writes that one,
+/// so a destination that is its reference needs no copy.
+template <class T>
+void place_averages(exchange::Outputs<T>& outputs, const exchange::Placement& placement,
+                    const exchange::VectorOf<const T>& source, const exchange::VectorOf<T>& destination,
+                    const exchange::VectorOf<const T>& reference) {
+  outputs.clear();
+  for (int i = placement.first(); i < placement.last(); ++i) {
+    T* const average = destination(i);
+    outputs.add(i, average);
+    outputs.add_input(source(i));
+    if (const T* const missing = reference ? reference(i) : nullptr; missing != average) outputs.add_input(missing);
+  }
+  outputs.place();
+}
 
 template <class T>
 class RelaySum {
@@ -31,14 +48,15 @@ class RelaySum {
   /// Checkpoints hold only the last one, which is sufficient to resume a run.
   RelaySum(exchange::Exchange& exchange, int64_t count);
 
-  /// Runs one round. source(i) is v_i. destination(i) receives x_i and must not overlap any source.
+  /// Runs one round. source(i) is v_i. destination(i) receives x_i. Destinations may overlap the other vectors,
+  /// which costs a copy. If they overlap each other, the round ends and then throws (comm/exchange/outputs.h).
   /// reference(i) replaces missing values, and a null vector means zero.
   /// If `reference` itself is empty, the sum is divided by C_i instead of n.
   void run(const exchange::VectorOf<const T>& source, const exchange::VectorOf<T>& destination,
            const exchange::VectorOf<const T>& reference);
 
   /// The two halves of run(). Sources of workers with remote receivers (exchange.crosses()) must be ready at begin(),
-  /// the others at end(). They must then stay unchanged until end() returns. reference(i) may equal destination(i).
+  /// the others at end(). They must then stay unchanged until end() returns.
   void begin(exchange::VectorOf<const T> source);
   void end(const exchange::VectorOf<T>& destination, const exchange::VectorOf<const T>& reference);
 
@@ -66,12 +84,12 @@ class RelaySum {
   void post(int64_t round);
   void form_counts();
   void add_messages(bool to_other_ranks, int64_t begin, int64_t end);
-  void add_averages(int64_t begin, int64_t end, const exchange::VectorOf<T>& destination,
-                    const exchange::VectorOf<const T>& reference);
+  void add_averages(int64_t begin, int64_t end, const exchange::VectorOf<const T>& reference);
   int64_t relayed_count(int worker, int lane, int64_t round) const;
   std::vector<int> channels(int64_t round) const;
 
   exchange::Exchange& exchange_;
+  exchange::Outputs<T> outputs_;  // [local worker]
   std::vector<Lane> lanes_;
   int rounds_;                             // state handle: {completed rounds, the exchange's number for the last round}
   exchange::VectorOf<const T> source_;     // of the current round
@@ -85,7 +103,7 @@ class RelaySumReference {
   explicit RelaySumReference(const topology::Topology& topology);
   /// Computes average[i] from value[i] and reference[i], all of the same length.
   /// Divides by C_i if `reference` is empty.
-  void step(const std::vector<std::vector<T>>& value, const std::vector<std::vector<T>>& reference,
+  void step(std::vector<std::vector<T>> value, std::vector<std::vector<T>> reference,
             std::vector<std::vector<T>>& average,
             const std::function<bool(int from, int to, int lane)>& is_lost = nullptr);
 

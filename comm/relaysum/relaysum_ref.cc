@@ -11,7 +11,7 @@ RelaySumReference<T>::RelaySumReference(const topology::Topology& topology) : to
 }
 
 template <class T>
-void RelaySumReference<T>::step(const std::vector<std::vector<T>>& value, const std::vector<std::vector<T>>& reference,
+void RelaySumReference<T>::step(std::vector<std::vector<T>> value, std::vector<std::vector<T>> reference,
                                 std::vector<std::vector<T>>& average,
                                 const std::function<bool(int, int, int)>& is_lost) {
   const auto n = static_cast<int64_t>(value.size());
@@ -95,7 +95,7 @@ void EncodedRelaySumReference<T>::relay(int lane, const Vectors& value) {
 }
 
 template <class T>
-void EncodedRelaySumReference<T>::step(const Vectors& value, const Vectors& reference, Vectors& average) {
+void EncodedRelaySumReference<T>::step(Vectors value, Vectors reference, Vectors& average) {
   average = value;
   for (int lane = 0; lane < topology_.lanes; ++lane) {
     relay(lane, value);
