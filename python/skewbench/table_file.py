@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import codecs
 import csv
-import io
 import itertools
 import re
 import unicodedata
@@ -20,7 +19,7 @@ ENCLOSED = r'"[^"]*"|\([^)]*\)|\{.*\}'  # a quoted name, or a tuple or the edge 
 SPREADSHEET_ERROR = re.compile(r"#(?:N/[A-Z]|NV|Н/Д|[^a-z\s,;]+[!?])|Err:\d+")  # and its translations
 COMMENT_LINE = re.compile(rf'\s*(?:%|```|"# |(?!(?:{SPREADSHEET_ERROR.pattern})(?:[,;\t]|$)|#[,;]\w)#)')
 NUMBER = r"[+-]?(?:\d+(?:[.,]\d+|\.)?|\.\d+)(?:[eE][+-]?\d+)?"
-NUMBERS_AND_BLANKS = re.compile(rf"\s*(?:{NUMBER}|inf|nan)(?:\s+(?:{NUMBER}|inf|nan))*\s*")
+NUMBER_WORD = re.compile(rf"{NUMBER}|inf|nan")
 MAY_GROUP_THOUSANDS = re.compile(r"[+-]?[1-9]\d{0,2}[.,]\d{3}")
 SAMPLED_LINES = 1000  # that decide on the delimiter
 TOTALS = ("total", "totals", "grandtotal", "sum")
@@ -31,13 +30,13 @@ class Row(list):
 
     __slots__ = ("line",)
 
-    def __init__(self, cells: Iterable[str], line: int):
+    def __init__(self, cells: Iterable[str], line: int) -> None:
         super().__init__(cells)
         self.line = line
 
     @property
     def filled(self) -> list[str]:
-        return [cell for cell in self if cell]
+        return list(filter(None, self))
 
 
 class AmbiguousNumber(Error):
@@ -73,17 +72,30 @@ def delimiter_of(text: str) -> str | None:
     """Returns the tab, semicolon or comma that most lines have, or None if blanks separate the cells."""
     every_line = (match[0] for match in re.finditer(".+", text))
     data = (line for line in every_line if line.strip("\t;, \n") and not COMMENT_LINE.match(line))
-    lines = [re.sub(rf"{ENCLOSED}|\s#\s.*", "x", line).strip() for line in itertools.islice(data, SAMPLED_LINES)]
-    lines = [re.sub(r"(?<=\d),(?=\d)", ".", line) if re.search("[;\t]", line) else line for line in lines]
+    lines = list(map(_with_delimiters_only, itertools.islice(data, SAMPLED_LINES)))
     counts = {delimiter: sum(delimiter in line for line in lines) for delimiter in "\t;,"}
     best = max(counts, key=counts.__getitem__)
     return best if counts[best] and (best in lines[-1] or 2 * counts[best] > len(lines)) else None
 
 
+def _with_delimiters_only(line: str) -> str:
+    """Replaces what may hide a delimiter: enclosed text, a trailing comment and decimal commas."""
+    if any(mark in line for mark in '"({#'):
+        line = re.sub(rf"{ENCLOSED}|\s#\s.*", "x", line)
+    line = line.strip()
+    return re.sub(r"(?<=\d),(?=\d)", ".", line) if "," in line and (";" in line or "\t" in line) else line
+
+
+def _numbers_between_blanks(line: str) -> list[str]:
+    """Returns the words of a line if all are numbers, and else none."""
+    words = line.split()
+    return words if all(map(NUMBER_WORD.fullmatch, set(words))) else []
+
+
 def read_rows(text: str, has_trailing_comments: bool = True) -> Iterator[Row]:
     """Yields the rows that are not empty or comments, without the blanks around their cells. Raises Error."""
     delimiter = delimiter_of(text)
-    lines = enumerate(io.StringIO(text), 1)
+    lines = enumerate((match[0] for match in re.finditer(".*\n|.+", text)), 1)
 
     def with_following(line: str, number: int) -> Iterator[str]:  # csv asks for more only within quotes
         yield line
@@ -97,8 +109,9 @@ def read_rows(text: str, has_trailing_comments: bool = True) -> Iterator[Row]:
         if "#" in line and has_trailing_comments:
             line = re.sub(r'("[^"]*")|\s#\s.*', r"\1", line)
             numbers = line if SPREADSHEET_ERROR.search(line) else line.partition("#")[0]
-        if " " in line.strip() and NUMBERS_AND_BLANKS.fullmatch(numbers) and (delimiter != "\t" or "\t\t" not in line):
-            cells = numbers.split()  # whatever separates the other lines
+        may_have_blanks = " " in line.strip() and (delimiter != "\t" or "\t\t" not in line)
+        if may_have_blanks and (words := _numbers_between_blanks(numbers)):
+            cells = words  # whatever separates the other lines
         elif delimiter is None:
             cells = [word.strip('"') for word in re.findall(rf"{ENCLOSED}|\S+", line)]
         else:
@@ -106,7 +119,8 @@ def read_rows(text: str, has_trailing_comments: bool = True) -> Iterator[Row]:
                 cells = next(csv.reader(with_following(line, number), delimiter=delimiter, skipinitialspace=True))
             except csv.Error as error:
                 raise Error(f"line {number} cannot be read: {error}") from None
-        row = Row(map(str.strip, cells), number)
+        stripped = {cell: cell.strip() for cell in set(cells)}  # the many zeros of a matrix share one string
+        row = Row(map(stripped.__getitem__, cells), number)
         if any(row):
             yield row
 
@@ -198,7 +212,7 @@ def required(cell: str) -> str:
 class Numbers:
     """The notation of a table's numbers. Without a `decimal_mark`, its unambiguous numbers decide what 1,200 is."""
 
-    def __init__(self, cells: Iterable[str], decimal_mark: str | None = None):
+    def __init__(self, cells: Iterable[str], decimal_mark: str | None = None) -> None:
         self.decimal_mark = decimal_mark
         found = (re.match(r"[+-]?\d*([.,])\d+(?![.,\d])", cell) for cell in cells)
         self.marks = {number[1] for number in found if number and not MAY_GROUP_THOUSANDS.fullmatch(number[0])}

@@ -4,6 +4,7 @@ import gzip
 import json
 import pickle
 import shlex
+import tracemalloc
 from pathlib import Path
 
 import h5py
@@ -14,7 +15,7 @@ from click.testing import CliRunner
 
 from skewbench import Error
 from skewbench.cli import skewbench
-from skewbench.data.convert import partition
+from skewbench.data.convert import partition, topology
 from skewbench.data.graphs import programs
 from skewbench.hdf5_file import read_attributes
 
@@ -366,3 +367,21 @@ def test_a_run_reports_unused_sites_and_samples_and_counts_epochs_by_its_shards(
         assert "uses 7 of 40 training samples, some of them repeatedly" in warning and unused in warning
         assert file["step"][-1] == 3
     assert unused in run("topology tree --network links.csv --workers 2 --out tree.txt")
+
+
+@pytest.mark.parametrize(("zero", "delimiter", "has_names"), [("0", ",", False), ("0", " ", False), ("0.0", ",", True)])
+def test_a_sparse_matrix_takes_few_bytes_per_cell(zero, delimiter, has_names):
+    size = 400
+    rows = [["1" if abs(row - column) == 1 else zero for column in range(size)] for row in range(size)]
+    if has_names:
+        names = [f"node{number}" for number in range(size)]
+        rows = [["", *names], *([name, *row] for name, row in zip(names, rows))]
+    Path("in.txt").write_text("\n".join(map(delimiter.join, rows)))
+    options = topology.Options(None, None, None, None, None, largest_component=False)
+    notes = []
+    tracemalloc.start()
+    topology.convert(Path("in.txt"), options, notes)
+    peak = tracemalloc.get_traced_memory()[1]
+    tracemalloc.stop()
+    assert notes[-1] == f"Workers: {size}. Undirected edges: {size - 1}."
+    assert peak < 30 * size**2

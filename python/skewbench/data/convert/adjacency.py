@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import re
+from collections.abc import Iterator
 
 import networkx
 
@@ -15,18 +16,18 @@ from skewbench.table_file import Row
 Neighbours = dict[int, list[int]]
 
 
-def _words(line: str) -> list[str]:
+def _words(line: str) -> Iterator[str]:
     """NetworkX's own parser would split a name such as (0, 1) into two nodes."""
     if "#" in line and not table_file.SPREADSHEET_ERROR.search(line):
         line = line.partition("#")[0]
-    words = re.findall(rf"{table_file.ENCLOSED}|[^\s,;]+", re.sub(r":(?=\s|$)", "", line))
-    return list(map(reading.plain_name, words))
+    words = re.finditer(rf"{table_file.ENCLOSED}|[^\s,;]+", re.sub(r":(?=\s|$)", "", line))
+    return (reading.plain_name(word[0]) for word in words)
 
 
-def _lines(text: str) -> list[Row]:
+def _lines(text: str) -> Iterator[Row]:
     """Returns the words of each line that is no comment. An empty line may be a node without neighbours."""
     lines = enumerate(text.rstrip().split("\n"), 1)
-    return [Row(_words(line), number) for number, line in lines if not table_file.COMMENT_LINE.match(line)]
+    return (Row(_words(line), number) for number, line in lines if not table_file.COMMENT_LINE.match(line))
 
 
 def _named_rows(text: str) -> list[Row]:
@@ -70,11 +71,18 @@ def neighbour_lists(text: str) -> Neighbours | None:
 
     A title may come first, and then the number of nodes, or those of nodes and edges, as in METIS.
     """
-    lines = [[word.strip('"') for word in row] for row in _lines(text)]
-    lines = list(itertools.dropwhile(lambda words: not words or not words[0].isdecimal(), lines))
-    if not lines or not all(word.isdecimal() and len(word) < 20 for words in lines for word in words):
+    rows: list[list[int]] = []
+    for line in itertools.filterfalse(table_file.COMMENT_LINE.match, text.rstrip().split("\n")):
+        if not rows and not next(_words(line), "").strip('"').isdecimal():
+            continue
+        words = [word.strip('"') for word in _words(line)]
+        if not all(word.isdecimal() and len(word) < 20 for word in words):
+            return None
+        if len(words) > 2 and reading.repeated(words):  # as in the first row of a matrix
+            return None
+        rows.append(list(map(int, words)))
+    if not rows:
         return None
-    rows = [list(map(int, words)) for words in lines]
     readings = []
     for body in ([row for row in rows if row], rows):
         first = body[0]

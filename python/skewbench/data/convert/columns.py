@@ -26,7 +26,7 @@ def words(name: str) -> str:
 
 def named_ends(header: list[str]) -> list[tuple[str, str]]:
     """Returns the pairs of columns such as from and to, or else those such as src_region and dst_region."""
-    names = {column_key(name): name for name in header if not is_number(name)}
+    names = {column_key(name): name for name in dict.fromkeys(header) if not is_number(name)}
     exact: list[tuple[str, str]] = []
     qualified: list[tuple[str, str]] = []
     for (key, name), (sender, receiver) in itertools.product(names.items(), ENDS):

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from skewbench import Error, table_file
 from skewbench.data.convert.reading import NO_VALUE, Ambiguous, name_key, plain_name, repeated
@@ -16,8 +17,8 @@ Entry = tuple[str, str, str]  # sender, receiver and value, as the file has them
 
 def is_triangle(rows: Rows) -> bool:
     """Returns whether each row has one cell more than the row above, so that a short first row is no title."""
-    widths = [max(index for index, cell in enumerate(row) if cell) for row in rows]
-    return widths == list(range(widths[0], widths[0] + len(rows)))
+    widths = (max(index for index, cell in enumerate(row) if cell) for row in rows)
+    return all(width == expected for expected, width in enumerate(widths, next(widths) + 1))
 
 
 def with_names_first(rows: Rows) -> Rows:
@@ -33,12 +34,16 @@ def with_names_first(rows: Rows) -> Rows:
         if len(names) == len(body) and names <= set(keys) - {keys[first], ""}:
             others = [index for index, key in enumerate(keys) if index != first]
             kept = [i for i in others if keys[i] in names or any(is_number(row[i]) for row in body)]
+            if first == 0 and kept == others:
+                return rows
             return [[row[index] for index in (first, *kept)] for row in rows]
     return rows
 
 
-def matrix_entries(rows: Rows, has_header: bool | None) -> tuple[list[str], list[Entry]]:
-    """Returns the names of the rows of a square matrix or of its lower triangle, and all its entries.
+def matrix_entries(
+    rows: Rows, has_header: bool | None, is_wanted: Callable[[str], bool] = lambda cell: True
+) -> tuple[list[str], list[Entry]]:
+    """Returns the names of the rows of a square matrix or of its lower triangle, and its wanted entries.
 
     The first row and column may hold the names; otherwise they are numbers. None reads `has_header` from the first row.
     Raises Ambiguous if that could be numeric names, and Error for another shape.
@@ -58,7 +63,6 @@ def matrix_entries(rows: Rows, has_header: bool | None) -> tuple[list[str], list
     has_row_names = is_wider or _are_names([row[0] for row in body])
     if has_row_names:
         senders = [plain_name(row[0]) for row in body]
-        body = [row[1:] for row in body]
         if not has_header:
             receivers = senders
     for name in senders:
@@ -70,14 +74,17 @@ def matrix_entries(rows: Rows, has_header: bool | None) -> tuple[list[str], list
         raise Error(f"it has several rows for {first_few(repeated(senders))}")
     if set(senders) != set(receivers):
         raise Error(f"only a row or only a column is named {first_few(sorted(set(senders) ^ set(receivers)))}")
-    is_lower = not any(any(row[index + 1 :]) for index, row in enumerate(body))
+    first = 1 if has_row_names else 0  # the column of the first value
+    is_lower = not any(any(row[first + index + 1 :]) for index, row in enumerate(body))
     if is_lower and not has_row_names and is_number(body[0][0]) and float(body[0][0].replace(",", ".")) > 0:
         raise Error("its triangle may or may not include the diagonal, so each row must start with a name")
     entries = []
-    for index, (sender, row) in enumerate(zip(senders, body)):
+    for index, (sender, row) in enumerate(zip(senders, (row[first:] for row in body))):
         if any(row[size:]) or len(row) < (index if is_lower else size):
             raise Error(f"row {sender} has {len(row)} values, in a matrix of {size} rows")
-        entries += [(sender, receiver, cell) for receiver, cell in zip(receivers, row)]
+        wanted = set(filter(is_wanted, set(row)))
+        columns = itertools.compress(range(size), map(wanted.__contains__, row))
+        entries += [(sender, receivers[column], row[column]) for column in columns]
     return senders, entries
 
 

@@ -86,7 +86,8 @@ def _parse_gml(text: str) -> networkx.Graph:
 def _read_table(text: str, suffix_format: str | None, options: Options, notes: list[str]) -> networkx.MultiDiGraph:
     if not (options.format or suffix_format) and text.lstrip().startswith(("{", "[", "<")):
         raise Error("it is not an edge list, an adjacency matrix or list, GML or GraphML")
-    table_text = re.sub(r"(?m)^(directed|weighted)[ \t,;]*$", "", text)
+    has_keywords = "directed" in text or "weighted" in text  # much faster than the pattern
+    table_text = re.sub(r"(?m)^(directed|weighted)[ \t,;]*$", "", text) if has_keywords else text
     rows = columns.read_rows(table_text, options.columns, reading.MAX_WORKERS, "nodes")
     format = options.format or suffix_format
     may_name_columns = format in (None, "edge-list") and options.header is not False
@@ -149,7 +150,7 @@ def _formats_by_shape(rows: matrix.Rows) -> list[str]:
     has_header = not any(map(is_number, first)) and any(map(is_number, rows[-1]))
     if (width <= edges.MAX_COLUMNS or has_header) and all(len(row) == width for row in others):
         possible.append("edge-list")
-    if abs(len(rows) - width) <= 1 and all(is_number(cell) for row in others for cell in row[1:]):
+    if abs(len(rows) - width) <= 1 and all(is_number(cell) for row in others for cell in set(row[1:])):
         possible.append("matrix")
     has_weights = any(re.fullmatch(r"\d*[.,]\d+", reading.plain_name(row[-1])) for row in others)
     if not reading.repeated(row[0] for row in others) and not (has_weights and possible):
@@ -158,19 +159,21 @@ def _formats_by_shape(rows: matrix.Rows) -> list[str]:
 
 
 def _read_matrix(rows: list[Row], header: bool | None, notes: list[str]) -> networkx.MultiDiGraph:
-    nodes, entries = matrix.matrix_entries(rows, header)
+    nodes, entries = matrix.matrix_entries(rows, header, _may_be_edge)
     notes.append("Read an adjacency matrix: a finite entry above 0 is an edge from its row to its column.")
     graph = networkx.MultiDiGraph()
     graph.add_nodes_from(nodes)
     for sender, receiver, cell in entries:
-        if cell == "0" or cell.lower() in reading.NO_VALUE:
-            continue
         if not is_number(cell):
             raise Error(f"the entry from {sender} to {receiver} is '{cell}', not a number")
         weight = float(cell.replace(",", "."))
-        if 0 < weight < math.inf:
-            graph.add_edge(sender, receiver, **({} if weight == 1 else {"weight": cell}))
+        graph.add_edge(sender, receiver, **({} if weight == 1 else {"weight": cell}))
     return graph
+
+
+def _may_be_edge(cell: str) -> bool:
+    """Returns whether a cell is a finite number above 0, or text that does not stand for a missing value."""
+    return 0 < float(cell.replace(",", ".")) < math.inf if is_number(cell) else cell.lower() not in reading.NO_VALUE
 
 
 def _is_directed_table(text: str, graph: networkx.MultiDiGraph, notes: list[str]) -> bool:
