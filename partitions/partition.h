@@ -80,4 +80,10 @@ double mean_skew(const Histogram& histogram);
 std::vector<int64_t> stratified_subset(std::span<const int32_t> labels, int classes, int64_t count, uint64_t seed,
                                        bool leaves_each_class = false);
 
+/// Replaces the test set with a validation set of `count` samples removed from the training set.
+/// The choice is stratified by class and depends on `seed`. Every class keeps a training sample.
+/// Larger images are centre-cropped.
+/// Channel means and standard deviations are not recomputed. Throws if no training sample would remain.
+void hold_out(Dataset& dataset, int64_t count, uint64_t seed);
+
 }  // namespace skewbench::partitions

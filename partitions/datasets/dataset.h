@@ -89,12 +89,6 @@ struct Dataset {
 /// in the wrong format or has a label out of range. The message gives the file, the value found and the value expected.
 Dataset load_dataset(const std::string& name, const std::string& data_dir, uint64_t seed);
 
-/// Replaces the test set with a validation set of `count` samples removed from the training set.
-/// The choice is stratified by class and depends on `seed`. Every class keeps a training sample.
-/// Larger images are centre-cropped.
-/// Channel means and standard deviations are not recomputed. Throws if no training sample would remain.
-void hold_out(Dataset& dataset, int64_t count, uint64_t seed);
-
 /// Moves the samples to shared memory, unless they are in a mapped file already.
 /// Returns a description for open_shared_dataset(). Throws on failure, and the samples are then lost.
 std::string share_dataset(Dataset& dataset);

@@ -11,6 +11,7 @@
 #include "kernels/testing/temporary_folder.h"
 #include "kernels/testing/test_arrays.h"
 #include "partitions/datasets/loaders.h"
+#include "partitions/partition.h"
 
 namespace skewbench::partitions::dataset_test {
 
