@@ -58,7 +58,7 @@ FreeMemory free_on_host(Swap swap) {
   for (std::string id, controllers, place;
        std::getline(groups, id, ':') && std::getline(groups, controllers, ':') && std::getline(groups, place);) {
     if (!controllers.empty() && fmt::format(",{},", controllers).find(",memory,") == std::string::npos) continue;
-    for (std::filesystem::path folder = "/sys/fs/cgroup/" + controllers + place; folder != "/sys/fs";
+    for (std::filesystem::path folder = fmt::format("/sys/fs/cgroup/{}{}", controllers, place); folder != "/sys/fs";
          folder = folder.parent_path())
       free = least_memory(free, {free_in_control_group(folder, free_swap), "the limit of the job or container"});
   }
@@ -75,7 +75,7 @@ FreeMemory free_within_ulimit() {
 
 void require_host_memory(int64_t bytes) {
   static std::atomic<int64_t> unchecked = 0;  // bytes that may be requested before the system is asked again
-  if ((unchecked -= bytes) >= 0) return;
+  if (unchecked.fetch_sub(bytes) >= bytes) return;
   const FreeMemory free = least_memory(free_on_host(), free_within_ulimit());
   const double rest = free.bytes - static_cast<double>(bytes);
   if (rest < 0)

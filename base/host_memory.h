@@ -6,19 +6,19 @@
 #include <cmath>
 #include <cstdint>
 #include <new>
+#include <stdexcept>
 #include <string>
-#include <utility>
 
 namespace skewbench {
 
 /// A std::bad_alloc with a message for the user.
 class OutOfMemory : public std::bad_alloc {
  public:
-  explicit OutOfMemory(std::string message) : message_(std::move(message)) {}
-  const char* what() const noexcept override { return message_.c_str(); }
+  explicit OutOfMemory(const std::string& message) : message_(message) {}
+  const char* what() const noexcept override { return message_.what(); }
 
  private:
-  std::string message_;
+  std::runtime_error message_;  // unlike a string, it is copied without memory
 };
 
 /// The bytes that the strictest of some limits leaves.

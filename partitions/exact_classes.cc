@@ -151,6 +151,7 @@ class ClassSearch {
   void fill_group(const WorkerGroup& group, HeldClasses& held) {
     using Rest = std::pair<double, int64_t>;  // the samples left of a class
     std::vector<Rest> rests;
+    rests.reserve(group.classes.size());
     for (const int64_t c : group.classes) rests.emplace_back(static_cast<double>(size_of(c)), c);
     std::ranges::stable_sort(rests, {}, &Rest::first);
     const auto sum = [](auto begin, auto end) {

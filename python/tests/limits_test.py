@@ -1,4 +1,4 @@
-"""What is beyond a limit of docs/limits.md is refused before it is built, and names cannot break a job script."""
+"""Input beyond a limit of docs/limits.md is refused before it is built, and names cannot break a job script."""
 
 import resource
 import subprocess

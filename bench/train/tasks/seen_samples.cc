@@ -104,7 +104,7 @@ SeenSamples check_seen_samples(const Settings& settings, const CaseData& data) {
   const partitions::Dataset& dataset = data.dataset;
   SeenSamples seen;
   Fingerprints training, earlier;
-  if (data.python && dataset.name == settings.task->file)  // the samples are indices into the task's data
+  if (data.python && settings.task && dataset.name == settings.task->file)  // the samples index the task's data
     seen.own_data = data.python->samples_checksum();
   else
     training = partitions::sample_fingerprints(dataset, dataset.train);

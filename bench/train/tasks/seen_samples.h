@@ -10,7 +10,7 @@ namespace skewbench::train {
 struct CaseData;
 struct Settings;
 
-/// What a run's model has been trained on, including the runs that led to its --init file.
+/// The samples that a run's model has been trained on, including those of the runs that led to its --init file.
 struct SeenSamples {
   /// Ascending values of sample_fingerprint(). A sample that a dataset has twice appears twice.
   /// It is empty if they are unknown, because one of the runs had a task with its own data or did not record them.
