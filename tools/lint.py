@@ -1,19 +1,23 @@
-"""Checks the formatting, the types, the layers and the paths that pages name: `make lint`."""
+"""Checks the formatting, the types, the layers, new code and the paths that pages name: `make lint`."""
 
 from __future__ import annotations
 
+import json
+import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import click
 
-from skewbench.launch import repository
+from skewbench.launch import processors, repository
 from skewbench.paths import BUILD, ROOT
-from tools import layers
+from tools import layers, new_code
 
 TOP_FOLDERS = (
     "base",
@@ -36,6 +40,15 @@ MAX_COLUMNS = 120
 NAMED_FILE = re.compile(rf"`((?:{'|'.join(TOP_FOLDERS)})/[a-z0-9_./-]*(?:README\.md)?)`")
 # Commands create these.
 CREATED_FOLDERS = ("results/runs", "results/tuning", "results/splits", "results/comparison", "results/bench")
+TEST_IMPORT = re.compile(r"\s*(from|import) tests\b.*_test\b")
+
+
+def list_files(root: Path, suffix: str | tuple[str, ...] = "") -> list[str]:
+    """Returns the files that git does not ignore. In an unpacked archive, these are all files in the top folders."""
+    if (root / ".git").exists():
+        return repository.files(root, suffix)
+    found = (path for folder in TOP_FOLDERS for path in (root / folder).rglob("*") if path.is_file())
+    return sorted(str(path.relative_to(root)) for path in found if path.name.endswith(suffix))
 
 
 def check_top_level(paths: list[str]) -> Iterator[str]:
@@ -62,19 +75,27 @@ def check_named_files(root: Path, path: str, text: str) -> Iterator[str]:
                 yield f"{path}:{number}: there is no {name}"
 
 
+def check_test_imports(path: str, text: str) -> Iterator[str]:
+    """Yields the lines that import a test. import-linter has no pattern for the end of a name."""
+    for number, line in enumerate(text.splitlines(), 1):
+        if TEST_IMPORT.match(line):
+            yield f"{path}:{number}: imports a test; move what is shared to a helper module"
+
+
 def check_rules(root: Path) -> list[str]:
     """Returns the violations of the repository's own rules, in all files that git does not ignore."""
-    paths = repository.files(root)
+    paths = list_files(root)
     sources = [path for path in paths if path.endswith((*CPP_SUFFIXES, ".py", ".md"))]
     texts = {path: (root / path).read_text(encoding="utf-8") for path in sources}
     violations = list(check_top_level(paths))
-    violations += layers.check_imports({path: text for path, text in texts.items() if path.endswith(".py")})
     for path, text in texts.items():
         if path.endswith(CPP_SUFFIXES):
             violations += layers.check_includes(path, text)
             violations += check_columns(path, text)
         elif path.endswith(".md"):
             violations += check_named_files(root, path, text)
+        else:
+            violations += check_test_imports(path, text)
     return violations
 
 
@@ -89,11 +110,11 @@ def check_with_tool(root: Path, name: str) -> list[str]:
     if not tool:
         return [f"{name} is not installed; run `make setup`"]
     if name == "ruff":
-        python_files = repository.files(root, ".py")
+        python_files = list_files(root, ".py")
         commands = [["check", "--output-format=concise"], ["format", "--check"]]
         commands = [[*command, "--no-cache", *python_files] for command in commands]
     else:
-        commands = [["--dry-run", "--Werror", "--ferror-limit=1", *repository.files(root, CPP_SUFFIXES)]]
+        commands = [["--dry-run", "--Werror", "--ferror-limit=1", *list_files(root, CPP_SUFFIXES)]]
     violations = []
     for arguments in commands:
         done = subprocess.run([tool, *arguments], cwd=root, stdin=subprocess.DEVNULL, capture_output=True, text=True)
@@ -111,12 +132,49 @@ def check_types(root: Path, cache: Path) -> list[str]:
     return [f"{done.stdout}{done.stderr}mypy failed"] if done.returncode else []
 
 
+def run_checker(root: Path, name: str, *arguments: str) -> list[str]:
+    """Returns the output of a tool of this environment if it fails. It finds the package in `root`."""
+    tool = find_tool(name)
+    if not tool:
+        return [f"{name} is not installed; run `make setup` with Python 3.10 or later"]
+    environment = {**os.environ, "PYTHONPATH": str(root / "python")}
+    done = subprocess.run([tool, *arguments], cwd=root, env=environment, capture_output=True, text=True)
+    return [f"{done.stdout}{done.stderr}{name} failed"] if done.returncode else []
+
+
+def check_imports(root: Path) -> list[str]:
+    """Returns the broken contracts of pyproject.toml."""
+    return run_checker(root, "lint-imports", "--no-cache")
+
+
+def check_new_python(root: Path) -> list[str]:
+    """Returns the missing type annotations in new files."""
+    paths = [path for path in new_code.new_files(root, list_files(root)) if new_code.needs_annotations(path)]
+    options = ["--no-cache", "--output-format=concise", "--select=ANN", "--ignore=ANN401"]  # Any is an annotation
+    return run_checker(root, "ruff", "check", *options, *paths) if paths else []
+
+
+def check_new_cpp(root: Path) -> list[str]:
+    """Returns clang-tidy's findings in new files. A header gets the options of a source near it."""
+    database = root / "compile_commands.json"
+    if not database.exists():
+        return ["clang-tidy needs `make compile_commands.json`"]
+    # clang-tidy comes without omp.h, so it takes that of the compiler.
+    compiler = shlex.split(json.loads(database.read_text(encoding="utf-8"))[0]["command"])[0]
+    headers = subprocess.check_output([compiler, "-print-file-name=include"], text=True).strip()
+    options = ["--quiet", "-p", ".", f"--extra-arg-before=-idirafter{headers}"]
+    paths = [path for path in new_code.new_files(root, list_files(root)) if new_code.is_tidied(path)]
+    with ThreadPoolExecutor(processors.cores()) as pool:
+        results = pool.map(lambda path: run_checker(root, "clang-tidy", *options, path), paths)
+        return sorted({violation for result in results for violation in result})
+
+
 @click.command()
 def main() -> None:
     """Check the formatting, the types and the rules of the repository."""
-    click.echo("lint: checking rules, formatting and types")
+    click.echo("lint: checking rules, formatting, types and new code")
     violations = check_rules(ROOT) + check_with_tool(ROOT, "ruff") + check_with_tool(ROOT, "clang-format")
-    violations += check_types(ROOT, BUILD / "mypy")
+    violations += check_types(ROOT, BUILD / "mypy") + check_imports(ROOT) + check_new_python(ROOT) + check_new_cpp(ROOT)
     click.echo("\n".join([*violations, f"{len(violations)} violations"]))
     sys.exit(1 if violations else 0)
 

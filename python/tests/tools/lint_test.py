@@ -1,15 +1,20 @@
 """Checks the repository as `make lint` does, and tests each rule with a file that breaks it and one that does not."""
 
+import json
+import re
 import shutil
 import subprocess
 
+import click
 import pytest
 
 from skewbench.paths import BUILD, ROOT
 from tests.fixture import write_file
-from tools import layers, lint
+from tools import layers, lint, new_code
 
-needs_mypy = pytest.mark.skipif(not lint.find_tool("mypy"), reason="mypy is not installed; `make lint` installs it")
+
+def needs(name):
+    return pytest.mark.skipif(not lint.find_tool(name), reason=f"{name} is not installed; `make lint` installs it")
 
 
 @pytest.fixture
@@ -49,13 +54,13 @@ def test_the_tools_notice_bad_code(clone, tool):
         assert name in printed
 
 
-@needs_mypy
+@needs("mypy")
 def test_the_package_has_no_type_errors():
     violations = lint.check_types(ROOT, BUILD / "mypy")
     assert not violations, "\n".join(violations)
 
 
-@needs_mypy
+@needs("mypy")
 def test_mypy_notices_wrong_types_and_imports_in_every_part(tmp_path):
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
     write_file(tmp_path / "python/skewbench/__init__.py", "")
@@ -90,7 +95,7 @@ def test_allowed_includes(path, header):
 @pytest.mark.parametrize(
     "path, header",
     [
-        ("kernels/base/error.cc", "kernels/mix/mix.h"),
+        ("kernels/base/layout.cc", "kernels/mix/mix.h"),
         ("kernels/conv2d/conv2d_host.cc", "kernels/mix/mix.h"),
         ("kernels/conv2d/conv2d_host.cc", "mpi.h"),
         ("comm/topology/topology.cc", "comm/exchange/exchange.h"),
@@ -105,6 +110,7 @@ def test_allowed_includes(path, header):
         ("comm/gossip/gossip_test.cc", "bench/train/step/context.h"),
         ("partitions/split.cc", "comm/topology/topology.h"),
         ("partitions/split.cc", "mpi.h"),
+        ("partitions/datasets/dataset.cc", "partitions/partition.h"),
     ],
 )
 def test_forbidden_includes(path, header):
@@ -118,34 +124,104 @@ def test_an_include_starts_at_the_top():
     assert "relative to the top" in violation
 
 
+@pytest.mark.parametrize("name", ["a.cc", "a_test.cc"])
+def test_nothing_below_bench_includes_it(name):
+    for folder in (pattern.replace("*", "new") for pattern in layers.INCLUDES if not pattern.startswith("bench")):
+        for header in ("bench/harness/a.h", "bench/train/settings/a.h", f"{folder}/../bench/a.h"):
+            assert list(layers.check_includes(f"{folder}/{name}", f'#include "{header}"')), (folder, header)
+
+
+def test_base_includes_only_itself():
+    for folder in layers.INCLUDES:
+        assert bool(list(layers.check_includes("base/a.h", f'#include "{folder}/b.h"'))) == (folder != "base")
+
+
+def test_a_folder_without_a_rule_is_rejected():
+    (violation,) = layers.check_includes("jobs/new/a.cc", "")
+    assert "add its folder to INCLUDES" in violation
+
+
+@needs("lint-imports")
+def test_the_package_keeps_its_layers():
+    violations = lint.check_imports(ROOT)
+    assert not violations, "\n".join(violations)
+
+
+@needs("lint-imports")
 @pytest.mark.parametrize(
-    "path, line, message",
+    "files, contract",
     [
-        ("python/skewbench/papers/a.py", "from skewbench.sweep import b", None),
-        ("python/skewbench/papers/a.py", "from skewbench import Error, results", None),
-        ("python/tests/report/a_test.py", "from tools import testing", None),
-        ("python/skewbench/sweep/a.py", "import skewbench.papers.b", "sweep must not import papers"),
-        ("python/skewbench/launch/a.py", "def f(): from skewbench import sweep", "launch must not import sweep"),
-        ("python/skewbench/papers/a.py", "from skewbench.bench.b import c", "papers must not import bench"),
-        ("python/skewbench/bench/a.py", "from skewbench.papers.b import c", "bench must not import papers"),
-        ("python/skewbench/results/a.py", "import subprocess", "results must not start programs"),
-        ("python/skewbench/bench/a.py", "from tools import b", "must not import tools"),
-        ("python/skewbench/__init__.py", "import analysis.b", "must not import analysis"),
-        ("python/skewbench/cli.py", "from tests.fixture import b", "must not import tests"),
-        ("python/skewbench/new/a.py", "", "add new to IMPORTS"),
-        ("python/tests/a_test.py", "from tests.sweep.b_test import c", "b_test is a test"),
-        ("python/tests/a_test.py", "from tests.sweep import b_test", "b_test is a test"),
+        ({"sweep/a.py": "import skewbench.papers"}, "only lower layers"),
+        ({"launch/a.py": "def f(): from skewbench import sweep"}, "only lower layers"),
+        ({"papers/a.py": "from skewbench import bench"}, "only lower layers"),
+        ({"worker.py": "from skewbench import launch\nimport skewbench.pytorch.rank"}, "only lower layers"),
+        ({"new.py": ""}, "only lower layers"),
+        ({"data/a.py": "from skewbench.data import b", "data/b.py": "def f(): import skewbench.data.a"}, "a cycle"),
+        ({"bench/a.py": "from tools import b"}, "installed with it"),
+        ({"results/a.py": "import subprocess"}, "start no programs"),
     ],
 )
-def test_imports(path, line, message):
-    violations = layers.check_imports({path: line})
-    assert [message in violation for violation in violations] == ([True] if message else [])
+def test_forbidden_imports(tmp_path, files, contract):
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    package = shutil.copytree(ROOT / "python/skewbench", tmp_path / "python/skewbench")
+    for path, text in files.items():
+        write_file(package / path, text)
+    (printed,) = lint.check_imports(tmp_path)
+    assert f"{contract} BROKEN" in click.unstyle(printed)
 
 
-def test_an_import_cycle_is_found_even_inside_a_function():
-    sources = {"tools/a.py": "from tools import b", "tools/b.py": "def f(): from tools.a import g"}
-    (violation,) = layers.check_imports(sources)
-    assert violation.startswith("import cycle: tools.")
+@pytest.mark.parametrize(
+    "line, count",
+    [
+        ("from tests.sweep.b_test import c", 1),
+        ("from tests.sweep import b_test", 1),
+        ("from tests.fixture import b", 0),
+    ],
+)
+def test_no_file_imports_a_test(line, count):
+    assert len(list(lint.check_test_imports("python/tests/a_test.py", line))) == count
+
+
+@needs("ruff")
+def test_new_python_has_annotations():
+    violations = lint.check_new_python(ROOT)
+    assert not violations, "\n".join(violations)
+
+
+@needs("clang-tidy")
+def test_new_cpp_passes_clang_tidy():
+    violations = lint.check_new_cpp(ROOT)
+    assert not violations, "\n".join(violations)
+
+
+SLOPPY_CPP = "inline double half(int a) { return 1.5 * (a / 2); }\n"
+
+
+@pytest.mark.parametrize(
+    "check, suffix, text",
+    [
+        pytest.param(lint.check_new_python, ".py", "def _half(a): return a / 2\n", marks=needs("ruff")),
+        pytest.param(lint.check_new_cpp, ".cc", SLOPPY_CPP, marks=needs("clang-tidy")),
+        pytest.param(lint.check_new_cpp, ".h", SLOPPY_CPP, marks=needs("clang-tidy")),
+    ],
+)
+def test_only_new_files_get_the_stricter_checks(tmp_path, check, suffix, text):
+    """The folder has no history, as an unpacked archive."""
+    for name in ("pyproject.toml", ".clang-tidy"):
+        shutil.copy(ROOT / name, tmp_path)
+    entry = {"directory": str(tmp_path), "file": "comm/a.cc", "command": "c++ -std=c++20 -fopenmp -c comm/a.cc"}
+    write_file(tmp_path / "compile_commands.json", json.dumps([entry]))
+    write_file(tmp_path / new_code.OLDER_FILES, f"comm/kept{suffix}\ncomm/moved{suffix}\n")
+    for name in ("comm/kept", "tools/moved"):
+        write_file(tmp_path / f"{name}{suffix}", text)
+    write_file(tmp_path / "python/tests/new_test.py", "def test(a): assert a\n")
+    write_file(tmp_path / "comm/threads.h", "#include <omp.h>\n")
+    assert check(tmp_path) == []
+
+    for name in ("comm/new", "tools/kept"):
+        write_file(tmp_path / f"{name}{suffix}", text)
+    printed = "\n".join(check(tmp_path))
+    assert set(re.findall(rf"(\w+/\w+)\{suffix}:1:", printed)) == {"comm/new", "tools/kept"}
 
 
 @pytest.mark.git
