@@ -37,7 +37,7 @@ def cross_validated(result: WorkloadResult) -> WorkloadResult:
     """Returns the result with one run for each entry and seed, whose times are held_out_seconds()."""
     entries = []
     for entry in result.entries:
-        settings = entry.by_setting()
+        settings = entry.by_setting
         timed_runs = []
         for timed in settings[0]:
             seconds = {network: held_out_seconds(settings, network, timed.seed) for network in result.networks}

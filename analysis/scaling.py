@@ -10,7 +10,8 @@ import numpy as np
 
 from skewbench import Error
 from skewbench.report import figure_style, worker_graphs
-from skewbench.report.figure_style import COLOURS, QUIET, plt
+from skewbench.report.colours import COLOURS
+from skewbench.report.figure_style import QUIET, plt
 from skewbench.report.result_table import Cell, Grid
 from skewbench.results import stored
 

@@ -12,6 +12,7 @@ import numpy as np
 from skewbench import Error
 from skewbench.paths import ROOT
 from skewbench.report import figure_style, layout, metrics
+from skewbench.report.colours import algorithm_colour
 from skewbench.results import stored
 from skewbench.results.run import Run
 
@@ -243,7 +244,7 @@ def draw_streams(path: Path) -> None:
     figure, (axis,), _ = figure_style.panels(1, width=5, height=2.4)
     places = np.arange(len(STREAMS))
     for shift, hatch, (name, options) in zip((-0.27, 0, 0.27), ("", "///", ""), ON_STREAMS.items()):
-        colour = figure_style.algorithm_colour(options["algorithm"])
+        colour = algorithm_colour(options["algorithm"])
         seconds = [on_stream(stream, "virtual_seconds@83", options) for stream in STREAMS]
         bars = axis.bar(places + shift, seconds, 0.25, color=colour, hatch=hatch, edgecolor="white", label=name)
         axis.bar_label(bars, fmt="%.0f")

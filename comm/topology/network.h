@@ -49,7 +49,9 @@ class Network {
 
  private:
   bool has_sites() const { return !sites_.sites.empty(); }
-  std::size_t site_index(int worker) const { return static_cast<std::size_t>(worker) % sites_.sites.size(); }
+  std::size_t site_index(int worker) const {
+    return is_uniform() ? 0 : static_cast<std::size_t>(worker) % sites_.sites.size();
+  }
   const Site& site(int worker) const { return sites_.sites[site_index(worker)]; }
 
   Sites sites_;

@@ -116,12 +116,24 @@ std::vector<Integer> read_integers(std::istream& input, const char* what) {
   return integers;
 }
 
+/// Returns the network of a value of --uniform.
+Network uniform_network(const std::string& text) {
+  const std::size_t comma = text.find(',');
+  REQUIRE(comma != text.npos, "--uniform takes a latency and a bandwidth, as in 25us,10GB/s, not '{}'", text);
+  return Network(Link{parse_quantity(text.substr(0, comma), "the latency", kTimes),
+                      parse_bandwidth(text.substr(comma + 1), "the bandwidth")});
+}
+
 /// Reads traces. Each is followed by a line of steps, and optionally by a line for each placement.
-/// Prints a line for each trace and placement: the seconds of one all-reduce of the model, and then the seconds
-/// after each of those steps.
-void replay(std::istream& input, const PlanOptions& options, const std::string& mean_route) {
+/// Prints a line for each trace, network and placement: the seconds of one all-reduce of the model, and then the
+/// seconds after each of those steps.
+void replay(std::istream& input, const PlanOptions& options, const std::vector<std::string>& uniform,
+            const std::string& mean_route) {
+  REQUIRE(!options.network.empty() || !uniform.empty(), "--replay needs --network or --uniform");
   const Route route = mean_route == "best" ? Route{Route::Kind::best} : parse_route(mean_route, options.workers);
-  RoutedNetwork network(make_network(options.network, options.workers), route, options.workers);
+  std::vector<RoutedNetwork> networks;
+  if (uniform.empty()) networks.emplace_back(make_network(options.network, options.workers), route, options.workers);
+  for (const std::string& text : uniform) networks.emplace_back(uniform_network(text), route, options.workers);
   while (!(input >> std::ws).eof()) {
     const CommTrace comm_trace(input);
     REQUIRE(comm_trace.workers() == options.workers, "a communication trace of {} workers does not fit --workers {}",
@@ -130,9 +142,11 @@ void replay(std::istream& input, const PlanOptions& options, const std::string& 
     std::vector<Placement> placements;
     while (std::isdigit(input.peek())) placements.push_back(read_integers<int>(input, "a placement"));
     if (placements.empty()) placements.push_back(identity_placement(options.workers));
-    const double all_reduce = network.collective_seconds(Collective::mean, comm_trace.model_bytes());
-    for (const Placement& placement : placements)
-      fmt::print("{} {}\n", all_reduce, fmt::join(comm_trace.fast_replay(network, placement, steps), " "));
+    for (RoutedNetwork& network : networks) {
+      const double all_reduce = network.collective_seconds(Collective::mean, comm_trace.model_bytes());
+      for (const Placement& placement : placements)
+        fmt::print("{} {}\n", all_reduce, fmt::join(comm_trace.fast_replay(network, placement, steps), " "));
+    }
   }
 }
 
@@ -144,6 +158,7 @@ int main(int argc, char** argv) {
   app.option_defaults()->ignore_case();
   std::string name, mean_route = "fastest";
   PlanOptions options;
+  std::vector<std::string> uniform;
   bool with_edges = false, with_list = false, with_all = false, with_links = false, with_replay = false;
   const auto* name_option = app.add_option("name", name, "Topology; see --list");
   const auto* workers_option = app.add_option("workers,--workers", options.workers, "Number of workers");
@@ -156,11 +171,12 @@ int main(int argc, char** argv) {
   app.add_option("--network", options.network, "A name from --list, or FILE.csv")->excludes("--latency", "--bandwidth");
   app.add_flag("--links", with_links, "Print the network's links between the workers,\nin the format of FILE.csv")
       ->needs("--network");
-  app.add_flag(
-         "--replay", with_replay,
-         "Replay communication traces from standard input,\neach followed by a line of steps, and\noptionally by lines "
-         "of placements")
-      ->needs("--network");
+  app.add_flag("--replay", with_replay,
+               "Replay communication traces from standard input,\neach followed by a line of steps, and\n"
+               "optionally by lines of placements");
+  app.add_option("--uniform", uniform, "Replay on several networks with equal links,\nsuch as 25us,10GB/s 1ms,1GB/s")
+      ->needs("--replay")
+      ->excludes("--network");
   app.add_option("--mean-route", mean_route, "All-reduce route: as in training, or best")->needs("--replay");
   app.add_option("--compute", options.compute, "Computation in a step, such as 25ms");
   app.add_option_function<int>(
@@ -197,7 +213,7 @@ int main(int argc, char** argv) {
       return 0;
     }
     if (with_replay) {
-      replay(std::cin, options, mean_route);
+      replay(std::cin, options, uniform, mean_route);
       return 0;
     }
     if (with_all) {

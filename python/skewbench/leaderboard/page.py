@@ -13,8 +13,8 @@ from pathlib import Path
 
 from skewbench.leaderboard.rules_file import leaderboard_entries
 from skewbench.leaderboard.scoring import EntryResult, WorkloadResult
-from skewbench.leaderboard.winner_map import entry_styles
-from skewbench.report.report import fill_template
+from skewbench.leaderboard.styles import entry_styles
+from skewbench.report.html_template import fill_template
 
 VENDOR = Path(__file__).parent / "templates/vendor"
 

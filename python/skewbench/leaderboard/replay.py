@@ -48,19 +48,17 @@ def seconds_to_averaged_model(
             sites = tour if run.config["topology"] in TOUR_TOPOLOGIES else in_order
             requests.append((run.comm_trace, sites, step))
         arguments = ["--network", links, "--workers", workers, "--mean-route", route]
-        return _replay(requests, min(placements, workers), arguments)
+        return _replay(requests, 1, min(placements, workers), arguments)[0]
 
 
 def seconds_on_uniform_links(
-    runs: list[tuple[Run, int]], latency: float, bandwidth: float, workers: int, route: str
-) -> list[float]:
-    """Like seconds_to_averaged_model(), if all links have this latency in seconds and bandwidth in bit/s."""
-    with tempfile.TemporaryDirectory() as folder:
-        links = Path(folder) / "links.csv"
-        links.write_text(f"from,to,latency,bandwidth\nsite,site,{latency}s,{bandwidth / 8}B/s\n")
-        sites = tuple(range(workers))
-        requests = [(run.comm_trace, sites, step) for run, step in runs]
-        return _replay(requests, 1, ["--network", links, "--workers", workers, "--mean-route", route])
+    runs: list[tuple[Run, int]], links: list[tuple[float, float]], workers: int, route: str
+) -> list[list[float]]:
+    """Returns seconds_to_averaged_model() for each of `links`: the latency in seconds and bandwidth in bit/s of all."""
+    sites = tuple(range(workers))
+    requests = [(run.comm_trace, sites, step) for run, step in runs]
+    networks = [f"{latency}s,{bandwidth / 8}B/s" for latency, bandwidth in links]
+    return _replay(requests, len(links), 1, ["--uniform", *networks, "--workers", workers, "--mean-route", route])
 
 
 def name_and_factor(network: str) -> tuple[str, float]:
@@ -86,8 +84,10 @@ def _is_uniform(links: str) -> bool:
     return len(kinds) <= 3
 
 
-def _replay(requests: list[tuple[str, tuple[int, ...], int]], placements: int, arguments: list) -> list[float]:
-    """Returns the seconds of each (trace, sites, step). Those that differ only in the step share one replay."""
+def _replay(
+    requests: list[tuple[str, tuple[int, ...], int]], networks: int, placements: int, arguments: list
+) -> list[list[float]]:
+    """Returns [network][(trace, sites, step)] seconds. Requests that differ only in the step share one replay."""
     steps_by_trace = collections.defaultdict(list)
     for trace, sites, step in requests:
         steps_by_trace[trace, sites].append(step)
@@ -100,9 +100,10 @@ def _replay(requests: list[tuple[str, tuple[int, ...], int]], placements: int, a
     lines = iter(programs.output("topology", "--replay", *arguments, given=text).splitlines())
     seconds = {}
     for (trace, sites), steps in steps_by_trace.items():
-        rows = np.array([next(lines).split() for _ in range(placements)], dtype=float)
-        all_reduce, training = rows[:, :1], rows[:, 1:]
-        geometric_means = np.prod((training + all_reduce) ** (1 / placements), axis=0)
-        for step, mean in zip(steps, geometric_means):
-            seconds[trace, sites, step] = float(mean)
-    return [seconds[request] for request in requests]
+        rows = np.array([next(lines).split() for _ in range(networks * placements)], dtype=float)
+        rows = rows.reshape(networks, placements, -1)
+        all_reduce, training = rows[..., :1], rows[..., 1:]
+        geometric_means = np.prod((training + all_reduce) ** (1 / placements), axis=1)
+        for step, means in zip(steps, geometric_means.T):
+            seconds[trace, sites, step] = means
+    return np.reshape([seconds[request] for request in requests], (len(requests), networks)).T.tolist()

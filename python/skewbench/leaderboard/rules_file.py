@@ -239,7 +239,7 @@ def _parse_workloads(table: object, minimum: int, maximum: int, where: str, rule
 def _parse_setting(line: str, where: str, rules: Rules) -> dict:
     malformed = Error(f"{where}: '{line}' must be pairs of --OPTION VALUE, with --algorithm, and no option twice")
     try:
-        words = shlex.split(line)
+        words = shlex.split(line) if set(line) & set("'\"\\") else line.split()  # shlex is slow
     except ValueError:
         raise malformed from None
     names, values = words[::2], words[1::2]

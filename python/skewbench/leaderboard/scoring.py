@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import math
 import statistics
@@ -76,8 +77,9 @@ class EntryResult:
     division: str
     timed_runs: list[TimedRun]
 
+    @functools.cached_property
     def by_setting(self) -> list[list[TimedRun]]:
-        """Returns the runs of each setting, one for each seed."""
+        """The runs of each setting, one for each seed."""
         groups: dict[frozenset, dict[int, TimedRun]] = {}
         for timed in self.timed_runs:
             groups.setdefault(frozenset(timed.setting.items()), {})[timed.seed] = timed
@@ -90,7 +92,7 @@ class EntryResult:
             seconds = sorted(timed.seconds[network] for timed in timed_runs)
             return [statistics.median_high(seconds), *seconds]
 
-        return min(self.by_setting(), key=median_then_all)
+        return min(self.by_setting, key=median_then_all)
 
     def median_run(self, network: str) -> TimedRun:
         """Returns the chosen setting's run with the median time."""
@@ -259,7 +261,7 @@ def listing(results: list[WorkloadResult]) -> layout.Block:
 
 def _best_of_median_seed(entry: EntryResult, is_loss: bool) -> float:
     best = min if is_loss else max
-    return best(reached([each.run for each in timed_runs], is_loss, math.inf) for timed_runs in entry.by_setting())
+    return best(reached([each.run for each in timed_runs], is_loss, math.inf) for timed_runs in entry.by_setting)
 
 
 def _rank(entry: EntryResult, result: WorkloadResult) -> tuple[float, float]:

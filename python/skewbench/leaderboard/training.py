@@ -34,6 +34,7 @@ LOSS_TOLERANCE = 1e-5  # relative; other processors round differently
 EVALUATIONS_PER_DECADE = 24  # they lie 10 % apart
 
 RunEnds = list[tuple[Run, int]]  # runs, each with a step whose time is wanted
+Replay = Callable[[RunEnds, list[str]], list[list[float]]]  # returns their times on each of some networks
 
 
 @dataclass
@@ -274,8 +275,9 @@ def _train_briefly(case: Case, steps: int) -> Run:
 def simulate(group: LeaderboardRuns, networks: list[str], route: str, rules: Rules) -> scoring.WorkloadResult:
     """Returns the times to target on these networks. Raises Error if a run is missing, or a network is invalid."""
 
-    def replay_on(ends: RunEnds, network: str) -> list[float]:
-        return replay.seconds_to_averaged_model(ends, network, group.workload.workers, route, rules.placements)
+    def replay_on(ends: RunEnds, part: list[str]) -> list[list[float]]:
+        workers = group.workload.workers
+        return [replay.seconds_to_averaged_model(ends, network, workers, route, rules.placements) for network in part]
 
     return _simulate(group, networks, replay_on, rules)
 
@@ -289,16 +291,13 @@ def simulate_grid(
     """
     points = {str(point): point for point in itertools.product(latencies, bandwidths)}
 
-    def replay_on(ends: RunEnds, network: str) -> list[float]:
-        latency, bandwidth = points[network]
-        return replay.seconds_on_uniform_links(ends, latency, bandwidth, group.workload.workers, route)
+    def replay_on(ends: RunEnds, part: list[str]) -> list[list[float]]:
+        return replay.seconds_on_uniform_links(ends, [points[name] for name in part], group.workload.workers, route)
 
     return _simulate(group, list(points), replay_on, rules)
 
 
-def _simulate(
-    group: LeaderboardRuns, networks: list[str], replay_on: Callable[[RunEnds, str], list[float]], rules: Rules
-) -> scoring.WorkloadResult:
+def _simulate(group: LeaderboardRuns, networks: list[str], replay_on: Replay, rules: Rules) -> scoring.WorkloadResult:
     workload = group.workload
     entries: dict[str, scoring.EntryResult] = {}
     successful = []
@@ -316,11 +315,13 @@ def _simulate(
         steps = timed.run.rows["step"]
         ends += [(timed.run, int(step)) for step in steps[cost_range.ends(steps, timed.target_index or 0)]]
 
-    def time_on(network: str) -> None:
-        times = replay_on(ends, network)
-        for timed, earliest, seconds in zip(successful, times[::2], times[1::2]):
-            timed.earliest[network], timed.seconds[network] = earliest, seconds
+    def time_on(part: list[str]) -> None:
+        for network, times in zip(part, replay_on(ends, part)):
+            for timed, earliest, seconds in zip(successful, times[::2], times[1::2]):
+                timed.earliest[network], timed.seconds[network] = earliest, seconds
 
+    threads = min(processors.pool_size(), len(networks))
+    parts = [networks[first::threads] for first in range(threads)]
     with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(processors.pool_size()) as pool:
-        list(spinner.over(pool.map(time_on, networks), len(networks)))
+        list(spinner.over(pool.map(time_on, parts), len(parts)))
     return scoring.WorkloadResult(workload, networks, list(entries.values()), rules)

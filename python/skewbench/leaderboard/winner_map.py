@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from skewbench.leaderboard.scoring import EntryResult, WorkloadResult
+from skewbench.leaderboard.styles import entry_styles
 from skewbench.report import figure_style, layout
 from skewbench.report.figure_style import plt
 
@@ -15,24 +16,6 @@ CAPTION = (
     "Pale: it is not the fastest with every seed, or its lead is less than the time between two evaluations."
 )
 HATCHES = ("", "////", "\\" * 4, "xxxx")
-
-
-class EntryStyle(NamedTuple):
-    """Entries with the same algorithm share its colour. All but the first, variant 0, are hatched."""
-
-    colour: str
-    variant: int
-
-
-def entry_styles(results: list[WorkloadResult]) -> dict[str, EntryStyle]:
-    """Returns the style of each entry, by name."""
-    styles: dict[str, EntryStyle] = {}
-    for result in results:
-        for entry in result.entries:
-            colour = figure_style.algorithm_colour(entry.timed_runs[0].run.config["algorithm"])
-            variant = sum(style.colour == colour for style in styles.values())
-            styles.setdefault(entry.name, EntryStyle(colour, variant))
-    return styles
 
 
 def draw(results: list[WorkloadResult], latencies: Sequence[float], bandwidths: Sequence[float], path: Path) -> None:

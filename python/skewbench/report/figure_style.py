@@ -1,15 +1,12 @@
-"""The style of all figures: fonts, a fixed colour for each algorithm, panels, ticks and legends."""
+"""The style of all figures: fonts, the lines of algorithms, panels, ticks and legends."""
 
 from __future__ import annotations
 
 import collections
-import colorsys
 import logging
 import math
 import os
-import re
 import warnings
-import zlib
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -24,6 +21,7 @@ import matplotlib.pyplot as plt  # noqa: E402
 from matplotlib import axis, colors, patches, ticker, transforms  # noqa: E402, F401
 
 from skewbench import atomic_file  # noqa: E402
+from skewbench.report.colours import COLOURS, algorithm_colour, algorithm_name, algorithm_number  # noqa: E402
 
 plt.rcdefaults()  # a matplotlibrc in the current folder has been read anyway
 
@@ -67,66 +65,15 @@ FILE_OPTIONS: dict[str, dict] = {
     ".png": {"dpi": 200},
 }
 
-# Each colour has at least 3:1 contrast on white and on near-black. The first four are distinguishable with red-green
-# blindness. Markers follow this order, and distinguish similar colours.
-COLOURS = {
-    "all_reduce_sgd": "#6e7781",  # the reference stays neutral
-    "d_psgd": "#d55e00",
-    "qg_dsgdm_n": "#b5478f",
-    "relaysgd": "#0b7bc0",
-    "gradient_tracking": "#00936b",
-    "d2": "#7242d8",
-    "sgp": "#a29600",
-    "fedavg": "#c6002a",
-    "relaysgd_grad": "#24a2ba",
-    "choco": "#666600",
-    "slowmo": "#a27efc",
-    "gaia": "#00a800",
-    "dgc": "#96543c",
-    "dpa": "#fc5484",
-    "qg_gutm": "#006c78",
-    "decentlam": "#ba84a2",
-    "scaffold": "#3696fc",
-    "diloco": "#de5ad2",
-    "skewscout": "#185ae4",
-    "central_sgd": "#725496",
-    "scadles": "#a84ed2",
-    "data_quantization": "#007e00",
-    "splitnn": "#7e78c0",
-    "no_communication": "#a08a6c",
-    "powersgd": "#c98200",
-    "streaming_diloco": "#8f3fa8",
-    "muon": "#12877f",
-    "sparseloco": "#6f9a1e",
-    "noloco": "#d9705f",
-    "local_relaysgd": "#4a63c8",
-}
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
 
 
-def _algorithm_name(algorithm: str) -> str:
-    """Strips the parameters from a value of --algorithm, and the folder, suffix and hash from a Python file."""
-    python_file = re.search(r"([^/:]+)\.py(?=[@:]|$)", algorithm)
-    return python_file[1] if python_file else algorithm.partition(":")[0]
-
-
-def algorithm_colour(algorithm: str) -> str:
-    """Returns the colour, as #rrggbb, that a value of --algorithm has in every figure."""
-    return algorithm_style(algorithm)["color"]
-
-
 def algorithm_style(algorithm: str, variant: int = 0) -> dict:
-    """Returns the plot() arguments of an algorithm's series number `variant`. Unknown names get a hue by hash."""
-    name = _algorithm_name(algorithm)
-    if name in COLOURS:
-        number = list(COLOURS).index(name)
-        colour = COLOURS[name]
-    else:
-        number = zlib.crc32(name.encode(errors="replace"))
-        colour = colors.to_hex(colorsys.yiq_to_rgb(0.44, 0.2 * math.cos(number), 0.2 * math.sin(number)))
+    """Returns the plot() arguments of an algorithm's series number `variant`."""
+    number = algorithm_number(algorithm)
     return {
-        "color": colour,
+        "color": algorithm_colour(algorithm),
         "linestyle": DASHES[variant % len(DASHES)],
         "linewidth": 1.5,
         "marker": MARKERS[(number + variant) % len(MARKERS)],
@@ -139,7 +86,7 @@ def algorithm_styles(algorithms: list[str]) -> list[dict]:
     seen: collections.Counter[str] = collections.Counter()
     styles = []
     for algorithm in algorithms:
-        name = _algorithm_name(algorithm)
+        name = algorithm_name(algorithm)
         styles.append(algorithm_style(name, seen[name]))
         seen[name] += 1
     return styles

@@ -6,9 +6,6 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-import jinja2
-
-from skewbench import paths
 from skewbench.report import (
     answer,
     evaluations,
@@ -20,6 +17,7 @@ from skewbench.report import (
     table,
     tuning,
 )
+from skewbench.report.html_template import fill_template
 from skewbench.report.layout import bytes_text, time_text
 from skewbench.report.result_table import METRICS, Grid
 from skewbench.report.sweep_results import SweepResults
@@ -107,12 +105,3 @@ def _facts(case: Outcome) -> dict[str, str]:
             facts[f"{phase}, slowest rank"] = time_text(run.rows[f"seconds_{phase}"][-1].max())
     facts |= run.topology | run.model | run.environment
     return {name: text for name, text in facts.items() if not text.startswith("nan")}  # what was not measured
-
-
-def fill_template(name: str, **values: object) -> str:
-    """Renders a template, such as "report/templates/table.html". Values are escaped for HTML."""
-    loader = jinja2.FileSystemLoader(paths.PACKAGE)
-    environment = jinja2.Environment(
-        loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True, undefined=jinja2.StrictUndefined
-    )
-    return environment.get_template(name).render(values)

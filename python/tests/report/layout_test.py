@@ -7,7 +7,8 @@ import re
 import subprocess
 import sys
 
-from skewbench.report import layout, report
+from skewbench.report import layout
+from skewbench.report.html_template import fill_template
 from skewbench.report.layout import Block
 
 AWKWARD = Block("50 % of α", ["name_1", "iid: a", "iid: b"], [["[b]x|y, <i>", "1.0±0.1", 7]], notes=["*: a & b"])
@@ -75,9 +76,9 @@ def test_csv_holds_the_cells_alone():
 
 
 def test_html_is_escaped_and_marks_failures():
-    assert "&lt;i&gt;" in report.fill_template("report/templates/table.html", block=AWKWARD)
+    assert "&lt;i&gt;" in fill_template("report/templates/table.html", block=AWKWARD)
     diverged = Block("", ["a", "b"], [["x", "diverged"]])
-    assert '<td class="failed">diverged' in report.fill_template("report/templates/table.html", block=diverged)
+    assert '<td class="failed">diverged' in fill_template("report/templates/table.html", block=diverged)
 
 
 def test_printing_survives_an_ascii_locale():
