@@ -61,6 +61,18 @@ std::vector<hsize_t> chunk_shape(std::vector<hsize_t> dims) {
   return dims;
 }
 
+Handle create_dataset(hid_t parent, const std::string& name, const std::vector<hsize_t>& dims, hid_t type) {
+  const int rank = static_cast<int>(dims.size());
+  const Handle properties = creation_properties(H5P_DATASET_CREATE);
+  if (element_count(dims) > 0) {
+    check(H5Pset_chunk(properties, rank, chunk_shape(dims).data()), "dataset '{}'", name);
+    check(H5Pset_fletcher32(properties), "dataset '{}'", name);
+  }
+  const Handle space = take(H5Screate_simple(rank, dims.data(), nullptr), H5Sclose, "dataset '{}'", name);
+  return take(H5Dcreate2(parent, name.c_str(), type, space, H5P_DEFAULT, properties, H5P_DEFAULT), H5Dclose,
+              "dataset '{}'", name);
+}
+
 /// UTF-8 strings of `bytes` bytes, including a final null.
 Handle text_type(std::size_t bytes) {
   Handle type = take(H5Tcopy(H5T_C_S1), H5Tclose, "cannot create a string type");
@@ -133,17 +145,25 @@ Handle create_group(hid_t parent, const std::string& name) {
 
 void write_dataset(hid_t parent, const std::string& name, const std::vector<hsize_t>& dims, hid_t type,
                    const void* values) {
-  const int rank = static_cast<int>(dims.size());
-  const Handle properties = creation_properties(H5P_DATASET_CREATE);
-  if (element_count(dims) > 0) {
-    check(H5Pset_chunk(properties, rank, chunk_shape(dims).data()), "dataset '{}'", name);
-    check(H5Pset_fletcher32(properties), "dataset '{}'", name);
-  }
-  const Handle space = take(H5Screate_simple(rank, dims.data(), nullptr), H5Sclose, "dataset '{}'", name);
-  Handle set = take(H5Dcreate2(parent, name.c_str(), type, space, H5P_DEFAULT, properties, H5P_DEFAULT), H5Dclose,
-                    "dataset '{}'", name);
+  Handle set = create_dataset(parent, name, dims, type);
   check(H5Dwrite(set, type, H5S_ALL, H5S_ALL, H5P_DEFAULT, values), "dataset '{}'", name);
   check(set.close(), "dataset '{}'", name);  // small datasets are buffered until here
+}
+
+void write_table(hid_t parent, const std::string& name, hsize_t rows, hsize_t columns,
+                 const std::function<void(std::span<int64_t>)>& fill) {
+  Handle set = create_dataset(parent, name, {rows, columns}, H5T_NATIVE_INT64);
+  const Handle whole = take(H5Dget_space(set), H5Sclose, "dataset '{}'", name);
+  const hsize_t chunk_rows = chunk_shape({rows, columns})[0];
+  std::vector<int64_t> values(chunk_rows * columns);
+  for (hsize_t first = 0; first < rows; first += chunk_rows) {
+    const hsize_t start[] = {first, 0}, shape[] = {std::min(chunk_rows, rows - first), columns};
+    for (hsize_t row = 0; row < shape[0]; ++row) fill(std::span(values).subspan(row * columns, columns));
+    const Handle part = take(H5Screate_simple(2, shape, nullptr), H5Sclose, "dataset '{}'", name);
+    check(H5Sselect_hyperslab(whole, H5S_SELECT_SET, start, nullptr, shape, nullptr), "dataset '{}'", name);
+    check(H5Dwrite(set, H5T_NATIVE_INT64, part, whole, H5P_DEFAULT, values.data()), "dataset '{}'", name);
+  }
+  check(set.close(), "dataset '{}'", name);
 }
 
 void write_texts(hid_t parent, const std::string& name, const std::vector<std::string>& texts) {

@@ -7,7 +7,10 @@
 
 #include <hdf5.h>
 
+#include <cstdint>
+#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -64,6 +67,10 @@ Handle create_group(hid_t parent, const std::string& name);
 /// Writes a dataset of shape `dims`, which must not be empty. `values` have the memory layout of `type`.
 void write_dataset(hid_t parent, const std::string& name, const std::vector<hsize_t>& dims, hid_t type,
                    const void* values);
+
+/// Writes a table of integers without holding it in memory. `fill` is called for each row, in their order.
+void write_table(hid_t parent, const std::string& name, hsize_t rows, hsize_t columns,
+                 const std::function<void(std::span<int64_t>)>& fill);
 
 /// Writes a one-dimensional dataset of strings.
 void write_texts(hid_t parent, const std::string& name, const std::vector<std::string>& texts);

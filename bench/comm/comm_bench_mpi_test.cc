@@ -431,7 +431,10 @@ TEST(Measure, ASampleCoversWholePeriods) {
 TEST(Measure, AnOperationThatCountsNoBytesHasNoBandwidth) {
   const Row row = altered_gossip("ring", kBytes, [](Operation& gossip, CaseFixture& fixture, int64_t round, int slot) {
     gossip.run(round, slot);
-    for (const auto& [edge, bytes] : fixture.meter.ledger.edges()) fixture.meter.ledger.on(edge.from, edge.to) = {};
+    for (const auto& [edge, bytes] : fixture.meter.ledger.edges()) {
+      exchange::EdgeBytes& entry = fixture.meter.ledger.on(edge.from, edge.to);
+      entry = {entry.payload - bytes.payload, entry.wire - bytes.wire};
+    }
   });
   EXPECT_TRUE(row.has_times() && std::isnan(row.algbw()) && std::isnan(row.busbw()));
 }

@@ -126,14 +126,8 @@ const Slice& Exchange::sent(const ChannelState& channel, int from, int to) const
 void Exchange::count_bytes(ChannelState& channel) {
   const ChannelPlan& plan = *channel.plan;
   const int64_t size = channel.spec.element_bytes, length_bytes = channel.spec.fixed_length ? 0 : sizeof(int64_t);
-  if (plan.payload.empty()) {
-    for (int from = placement_.first(); from < placement_.last(); ++from)
-      for (const int to : plan.graph->out(from)) plan.payload.push_back(&meter_.ledger.on(from, to));
-    for (const auto& [rank, from, to] : plan.outgoing) plan.wire.push_back(&meter_.ledger.on(from, to));
-  }
-  std::size_t at = 0;
-  for (int from = placement_.first(); from < placement_.last(); ++from)
-    for (const int to : plan.graph->out(from)) plan.payload[at++]->payload += sent(channel, from, to).count * size;
+  plan.find_entries(meter_.ledger, placement_);
+  for (const auto& [edge, bytes] : plan.payload) bytes->payload += sent(channel, edge.from, edge.to).count * size;
   for (std::size_t i = 0; i < plan.outgoing.size(); ++i)
     plan.wire[i]->wire += sent(channel, plan.outgoing[i].from, plan.outgoing[i].to).count * size + length_bytes;
 }
@@ -371,7 +365,7 @@ Slice Exchange::received(int handle, int from, int to) const {
           from, to, channel.spec.name, channel.round);
   if (loses(from, to, channel.spec.lane, channel.round)) return {};
   if (placement_.hosts(from)) return sent(channel, from, to);
-  return channel.arrived[static_cast<std::size_t>(channel.plan->arrival[static_cast<std::size_t>(edge)])];
+  return channel.arrived[channel.plan->arrival(from, to)];
 }
 
 void Exchange::lose_messages(double probability, uint64_t seed) {

@@ -206,6 +206,24 @@ TEST(Exchange, AnUnfinishedRoundDoesNotBlockUnwinding) {
       Error);
 }
 
+TEST(Exchange, ACompleteGraphNeedsAFewLedgerEntriesPerWorkerAndRank) {
+  constexpr int kWorkers = 100;
+  World world({"complete", kWorkers});
+  const int channel = world.exchange.open({.name = "model", .element_bytes = 4, .bound = 1});
+  const float value = 1;
+  for (int i = world.placement.first(); i < world.placement.last(); ++i) world.exchange.post(channel, i, {&value, 1});
+  world.exchange.run(0, {channel});
+  EXPECT_LE(std::ssize(world.meter.ledger.ranges()), 2 * world.placement.ranks() * world.placement.local());
+  const auto edges = world.meter.ledger.edges();
+  EXPECT_EQ(std::ssize(edges), (kWorkers - 1) * world.placement.local());
+  for (const auto& [edge, bytes] : edges) {
+    const bool is_first_of_rank = edge.to == world.placement.first_of(world.placement.rank_of(edge.to));
+    EXPECT_NE(edge.from, edge.to);
+    EXPECT_EQ(bytes.payload, 4);
+    EXPECT_EQ(bytes.wire, is_first_of_rank && !world.placement.hosts(edge.to) ? 4 : 0);
+  }
+}
+
 TEST(Exchange, BytesArePayloadPerEdgeAndWirePerVectorAndRemoteRank) {
   for (const TestTopology& example : kCases) {
     World world(example);

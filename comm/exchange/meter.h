@@ -4,7 +4,7 @@
 
 #include <cstdint>
 #include <map>
-#include <span>
+#include <utility>
 #include <vector>
 
 #include "comm/exchange/simulated_clock.h"
@@ -18,42 +18,34 @@ struct EdgeBytes {
   int64_t payload = 0, wire = 0;
 };
 
-/// Bytes sent by the local workers, per edge. Pointers to entries stay valid.
+/// The edges from one worker to the `count` consecutive workers that start at `to`.
+struct EdgeRange {
+  int from, to, count = 1;
+  auto operator<=>(const EdgeRange&) const = default;
+};
+
+/// Bytes sent by the local workers, per edge. An entry holds for each edge of a range, so a complete graph needs only
+/// two per worker. Entries that overlap add up. Pointers to entries stay valid.
 class ByteLedger {
  public:
-  EdgeBytes& on(int from, int to) { return edges_[{from, to}]; }
+  EdgeBytes& on_each(EdgeRange range) { return entries_[range]; }
+  EdgeBytes& on(int from, int to) { return on_each({from, to}); }
   /// A worker's payload in all-reduces and all-gathers. It is recorded on the edge from the worker to itself,
   /// instead of on n - 1 edges.
   EdgeBytes& to_all(int from) { return on(from, from); }
-  const std::map<topology::Edge, EdgeBytes>& edges() const { return edges_; }
 
+  /// Returns the total bytes on each edge, as ascending ranges that do not overlap.
+  std::vector<std::pair<EdgeRange, EdgeBytes>> ranges() const;
+  /// Returns the same for single edges.
+  std::map<topology::Edge, EdgeBytes> edges() const;
   /// Sum over the edges that leave `worker`.
-  EdgeBytes sent_by(int worker) const {
-    EdgeBytes sum;
-    for (auto at = edges_.lower_bound({worker, -1}); at != edges_.end() && at->first.from == worker; ++at) {
-      sum.payload += at->second.payload;
-      sum.wire += at->second.wire;
-    }
-    return sum;
-  }
+  EdgeBytes sent_by(int worker) const;
 
   /// Declares the byte counts as state, so that checkpoints include them.
-  void declare_in(StateTable& state) {
-    const auto write = [this](int worker) {
-      std::vector<int64_t> numbers;
-      for (auto at = edges_.lower_bound({worker, -1}); at != edges_.end() && at->first.from == worker; ++at)
-        numbers.insert(numbers.end(), {at->first.to, at->second.payload, at->second.wire});
-      return numbers;
-    };
-    const auto read = [this](int worker, std::span<const int64_t> numbers) {
-      for (std::size_t k = 0; k < numbers.size(); k += 3)
-        on(worker, static_cast<int>(numbers[k])) = {numbers[k + 1], numbers[k + 2]};
-    };
-    state.declare_growing({"bytes", write, read});
-  }
+  void declare_in(StateTable& state);
 
  private:
-  std::map<topology::Edge, EdgeBytes> edges_;
+  std::map<EdgeRange, EdgeBytes> entries_;
 };
 
 struct PhaseSeconds {

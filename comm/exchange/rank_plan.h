@@ -2,6 +2,8 @@
 // Sender and receiver derive the same list from the graph and the placement.
 #pragma once
 
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "comm/exchange/meter.h"
@@ -22,12 +24,18 @@ struct RemoteEdge {
 struct ChannelPlan {
   const topology::Graph* graph = nullptr;
   std::vector<RemoteEdge> outgoing, incoming;
-  std::vector<int> arrival;  ///< [edge of graph]: position in `incoming` of the message to a local worker, -1 if none
-  /// Ledger entries, cached at first use: one per edge from a local worker, in graph order,
+  Addressing addressing;
+  /// Ledger entries, cached at first use: one per range of edges that carry the same message of a local worker,
   /// and one per outgoing remote edge.
-  mutable std::vector<EdgeBytes*> payload, wire;
+  mutable std::vector<std::pair<topology::Edge, EdgeBytes*>> payload;
+  mutable std::vector<EdgeBytes*> wire;
 
   ChannelPlan(const topology::Graph& graph, const Placement& placement, Addressing addressing);
+
+  /// Returns the position in `incoming` of the message on an edge from another rank to a local worker.
+  std::size_t arrival(int from, int to) const;
+  /// Fills `payload` and `wire`, unless that is done.
+  void find_entries(ByteLedger& ledger, const Placement& placement) const;
 };
 
 /// The ranks that this rank exchanges with in one phase, over all lanes.
@@ -37,13 +45,13 @@ class PhasePlan {
 
   /// The ranks that this one sends to or receives from, ascending.
   const std::vector<int>& neighbours() const { return neighbours_; }
-  const ChannelPlan& channel(Addressing addressing, int lane) const {
-    return plans_[static_cast<std::size_t>(2 * lane + (addressing == Addressing::per_edge))];
-  }
+  const ChannelPlan& channel(Addressing addressing, int lane) const;
 
  private:
+  Placement placement_;
   std::vector<int> neighbours_;
-  std::vector<ChannelPlan> plans_;
+  std::vector<ChannelPlan> per_worker_;                       // [lane]
+  mutable std::vector<std::optional<ChannelPlan>> per_edge_;  // [lane], made at first use
 };
 
 }  // namespace skewbench::exchange

@@ -14,9 +14,7 @@ template <class T>
 Gossip<T>::Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topology::MixingMatrix> weights,
                   int64_t length)
     : exchange_(exchange), count_(count), length_(std::max(count, length)), weights_(std::move(weights)) {
-  const topology::Topology& topology = exchange.topology();
-  for (int k = 0; std::ssize(weights_) < std::ssize(topology.graphs); ++k)
-    weights_.push_back(topology.mixing(k / topology.lanes, k % topology.lanes));
+  if (weights_.size() < exchange.topology().graphs.size()) exchange.topology().mixing(0);  // throws if it has none
 }
 
 template <class T>
@@ -194,8 +192,9 @@ void Gossip<T>::begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange:
 template <class T>
 const topology::MixingRow& Gossip<T>::row_without_absent(int lane, int i) {
   const topology::Topology& topology = exchange_.topology();
-  const topology::MixingRow& all = weights_[static_cast<std::size_t>(phase_ % topology.period * topology.lanes + lane)]
-                                       .rows[static_cast<std::size_t>(i)];
+  const auto graph = static_cast<std::size_t>(phase_ % topology.period * topology.lanes + lane);
+  const topology::MixingMatrix& matrix = graph < weights_.size() ? weights_[graph] : topology.mixing(phase_, lane);
+  const topology::MixingRow& all = matrix.rows[static_cast<std::size_t>(i)];
   if (!is_absent_) return all;
   if (is_absent_(i)) {
     present_ = {{i}, {1.0}};

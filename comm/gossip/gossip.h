@@ -111,7 +111,7 @@ class Gossip {
 
   std::vector<int> channels_;                    // [vector][lane], opened on demand
   std::vector<Buffer<T>> packed_;                // [vector][lane][local worker], allocated on demand
-  std::vector<topology::MixingMatrix> weights_;  // [phase * lanes + lane]
+  std::vector<topology::MixingMatrix> weights_;  // [phase * lanes + lane]; empty for those of the topology
   int64_t phase_ = 0;                            // this and the next two describe the current round
   std::vector<Averaged<T>> vectors_;
   exchange::VectorOf<double> number_;

@@ -52,6 +52,8 @@ ParsedRule parse_weights(const std::string& weights) {
 template <class SenderDegree>
 MixingRow compute_row(int i, std::span<const int> senders, SenderDegree sender_degree, const ParsedRule& rule) {
   MixingRow row;
+  row.worker.reserve(senders.size() + 1);
+  row.weight.reserve(senders.size() + 1);
   row.worker.assign(senders.begin(), senders.end());
   double neighbour_sum = 0;
   for (const int j : senders) {
@@ -113,6 +115,8 @@ std::vector<MixingMatrix> push_weights(const Topology& topology) {
     MixingMatrix& matrix = matrices.emplace_back();
     for (int i = 0; i < graph.workers(); ++i) {
       MixingRow& row = matrix.rows.emplace_back();
+      row.worker.reserve(graph.in(i).size() + 1);
+      row.weight.reserve(graph.in(i).size() + 1);
       row.worker.assign(graph.in(i).begin(), graph.in(i).end());
       row.worker.insert(std::ranges::lower_bound(row.worker, i), i);
       for (const int j : row.worker) row.weight.push_back(1 / (1 + static_cast<double>(graph.out(j).size())));

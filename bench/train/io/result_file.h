@@ -56,6 +56,7 @@ struct EvaluationRow {
 /// Bytes that worker `from` sent to worker `to` in the whole run. If both are the same: to all others, in collectives.
 struct EdgeRow {
   int64_t from = 0, to = 0, payload = 0, wire = 0;
+  int64_t count = 1;  ///< of consecutive receivers, each of which got these bytes
 };
 
 class ResultFile {

@@ -106,6 +106,16 @@ TEST_F(ResultFileTest, CompleteFileHoldsEverything) {
   EXPECT_EQ(file.read("edge_bytes").values, (std::vector<double>{0, 1, 70, 80, 1, 2, 90, 100}));
 }
 
+TEST_F(ResultFileTest, ARangeOfEdgesGivesARowForEachAcrossChunks) {
+  const std::vector<EdgeRow> edges = {{0, 1, 70, 80, 200'000}, {1, 0, 5, 6}, {1, 2, 90, 0, 100'000}};
+  ResultFile(in("run.h5"), example_run()).finish("PASSED", "", edges);
+  std::vector<double> expected;
+  for (double to = 1; to <= 200'000; ++to) expected.insert(expected.end(), {0, to, 70, 80});
+  expected.insert(expected.end(), {1, 0, 5, 6});
+  for (double to = 2; to <= 100'001; ++to) expected.insert(expected.end(), {1, to, 90, 0});
+  EXPECT_TRUE(Hdf5Reader(in("run.h5")).read("edge_bytes").values == expected);
+}
+
 TEST_F(ResultFileTest, WithoutClassesEdgesAndTrajectory) {
   RunDescription run = example_run();
   run.class_histogram.clear();

@@ -47,6 +47,19 @@ void write_rows(hid_t file, const RunDescription& run, const std::vector<Evaluat
                   flatten(rows, [i](const EvaluationRow& row) { return row.recorded[i]; }));
 }
 
+void write_edge_bytes(hid_t file, const std::vector<EdgeRow>& edges) {
+  hsize_t rows = 0;
+  for (const EdgeRow& edge : edges) rows += static_cast<hsize_t>(edge.count);
+  auto edge = edges.begin();
+  int64_t receiver = 0;
+  hdf5::write_table(file, "edge_bytes", rows, 4, [&](std::span<int64_t> row) {
+    std::ranges::copy(std::array{edge->from, edge->to + receiver, edge->payload, edge->wire}, row.begin());
+    if (++receiver < edge->count) return;
+    ++edge;
+    receiver = 0;
+  });
+}
+
 void write_attribute(hid_t file, const std::filesystem::path& path, const std::string& text) {
   const std::string name = path.filename();
   const Handle parent =
@@ -75,9 +88,7 @@ void write_hdf5(const std::string& path, const Attributes& attributes, const Run
                   flatten(run.class_histogram));
   if (!run.groups.empty()) write_dataset(file, "partition/groups", {run.groups.size(), 2}, flatten(run.groups));
   write_dataset(file, "evaluated_workers", {run.evaluated_workers.size()}, run.evaluated_workers);
-  write_dataset(file, "edge_bytes", {edges.size(), 4}, flatten(edges, [](const EdgeRow& edge) {
-                  return std::array{edge.from, edge.to, edge.payload, edge.wire};
-                }));
+  write_edge_bytes(file, edges);
   if (run.trajectory)
     write_dataset(file, "trajectory", {trajectory.size() / (workers * length), workers, length}, trajectory);
   write_rows(file, run, rows);

@@ -79,8 +79,8 @@ RunDescription describe_run(const LoadedCase<T>& run, const Evaluator<T>& evalua
 /// Collective. Returns the bytes of all edges on rank 0.
 std::vector<EdgeRow> gather_edges(const exchange::Meter& meter, const exchange::Communicator& communicator) {
   std::vector<int64_t> local_edges, all;
-  for (const auto& [edge, bytes] : meter.ledger.edges())
-    local_edges.insert(local_edges.end(), {edge.from, edge.to, bytes.payload, bytes.wire});
+  for (const auto& [range, bytes] : meter.ledger.ranges())
+    local_edges.insert(local_edges.end(), {range.from, range.to, bytes.payload, bytes.wire, range.count});
   int count = static_cast<int>(local_edges.size());
   std::vector<int> counts(static_cast<std::size_t>(communicator.size())), offsets(counts.size());
   MPI_CALL(MPI_Gather(&count, 1, MPI_INT, counts.data(), 1, MPI_INT, 0, communicator.handle()));
@@ -89,8 +89,8 @@ std::vector<EdgeRow> gather_edges(const exchange::Meter& meter, const exchange::
   MPI_CALL(MPI_Gatherv(local_edges.data(), count, MPI_INT64_T, all.data(), counts.data(), offsets.data(), MPI_INT64_T,
                        0, communicator.handle()));
   std::vector<EdgeRow> edges;
-  for (std::size_t at = 0; at + 3 < all.size(); at += 4)
-    edges.push_back({all[at], all[at + 1], all[at + 2], all[at + 3]});
+  for (std::size_t at = 0; at + 4 < all.size(); at += 5)
+    edges.push_back({all[at], all[at + 1], all[at + 2], all[at + 3], all[at + 4]});
   return edges;
 }
 
