@@ -52,6 +52,7 @@ def append_text(path: Path, text: str) -> None:
         try:
             while remaining:
                 remaining = remaining[file.write(remaining) :]
+            os.fsync(file.fileno())
         except OSError as error:
             file.truncate(size)
             raise OSError(error.errno, error.strerror, str(path)) from None

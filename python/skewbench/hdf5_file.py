@@ -11,6 +11,8 @@ from typing import BinaryIO
 import h5py
 import numpy as np
 
+NATIVE_TYPES = {float: h5py.h5t.NATIVE_DOUBLE, int: h5py.h5t.NATIVE_INT64}
+
 
 def open_hdf5(path: os.PathLike | str | BinaryIO, mode: str = "r") -> h5py.File:
     """Like h5py.File. It raises BlockingIOError if another program holds the lock, and ignores other lock errors."""
@@ -23,13 +25,52 @@ def open_hdf5(path: os.PathLike | str | BinaryIO, mode: str = "r") -> h5py.File:
     return h5py.File(path, mode, libver=version, locking=False)
 
 
-def read_attributes(node: h5py.Group | h5py.Dataset) -> dict:
-    """Returns the attributes, with strings as str. Among them are the texts that were long enough to be a dataset."""
-    values = dict(node.attrs)
-    for name in node if isinstance(node, h5py.Group) else ():
-        member = node[name]
-        if isinstance(member, h5py.Dataset) and member.dtype.kind == "S":
-            values[name] = member[0]
+class Dataset:
+    """An open dataset. A result has 30 small ones, for which h5py.Dataset takes several times as long as HDF5."""
+
+    def __init__(self, identifier: h5py.h5d.DatasetID):
+        self.id = identifier
+        self.shape = identifier.shape
+        self.dtype = identifier.dtype
+
+    def astype(self, kind: type) -> np.ndarray:
+        """Reads all values as `float` or `int`."""
+        values: np.ndarray = np.empty(self.shape, kind)
+        self.id.read(h5py.h5s.ALL, h5py.h5s.ALL, values, NATIVE_TYPES[kind])
+        return values
+
+
+def open_datasets(group: h5py.Group) -> dict[str, Dataset]:
+    """Returns the datasets among the members of a group. HDF5 can crash here if the file is damaged."""
+    names: list[bytes] = []
+    group.id.links.iterate(names.append)
+    members = {name.decode(): h5py.h5o.open(group.id, name) for name in names}
+    return {name: Dataset(member) for name, member in members.items() if isinstance(member, h5py.h5d.DatasetID)}
+
+
+def read_attributes(node: h5py.Group | h5py.Dataset, datasets: dict[str, Dataset] | None = None) -> dict:
+    """Returns the attributes, with strings as str. Among them are the texts that were long enough to be a dataset.
+
+    A caller that has the result of open_datasets() passes it.
+    """
+    attributes, identifier = node.attrs, node.id
+    values = {}
+    for name in attributes:
+        attribute = h5py.h5a.open(identifier, name.encode())
+        element = attribute.get_type()
+        size = element.get_size()
+        is_fixed_string = isinstance(element, h5py.h5t.TypeStringID) and not element.is_variable_str()
+        if is_fixed_string and attribute.get_storage_size() == size:  # twice as fast as attributes[name]
+            text = np.empty((), f"S{size}")
+            attribute.read(text, element)
+            values[name] = text.item()
+        else:
+            values[name] = attributes[name]
+    members = node if datasets is None and isinstance(node, h5py.Group) else datasets or {}
+    for name in members:
+        member = members[name]
+        if isinstance(member, (h5py.Dataset, Dataset)) and member.dtype.kind == "S":
+            values[name] = node[name][0]
     for name, value in values.items():
         if isinstance(value, bytes):
             values[name] = value.decode(errors="surrogateescape")  # as h5py decodes variable-length strings

@@ -106,11 +106,9 @@ class LeaderboardRuns:
 
     def pending(self, runner: Runner) -> list[Trial]:
         """Returns the runs that have to be trained, each once."""
-        folder_state = case_state.Folder(self.folder)
-        distinct = {trial.case.name: trial for trial in self.unstored()}.values()
+        distinct = list({trial.case.name: trial for trial in self.unstored()}.values())
         pending = []
-        for trial in distinct:
-            outcome = sweep_cases.find_case(self.folder, trial.case, folder_state)
+        for trial, outcome in zip(distinct, self._local_outcomes(distinct)):
             if runner.is_due(current_task.checked(trial.case, outcome)):
                 pending.append(trial)
         return pending
@@ -128,10 +126,10 @@ class LeaderboardRuns:
 
     def runs(self) -> list[Run]:
         """Returns a run for each trial. Raises Error if one has none."""
-        folder_state = case_state.Folder(self.folder)
+        local = iter(self._local_outcomes(self.unstored()))
         runs = []
         for trial in self.trials:
-            outcome = trial.stored or sweep_cases.find_case(self.folder, trial.case, folder_state)
+            outcome = trial.stored or next(local)
             if not outcome.finished:
                 raise Error(
                     f"{trial.entry.name} has no result for {trial.case.name}: it is {state_text(outcome.state)}"
@@ -153,6 +151,9 @@ class LeaderboardRuns:
             _require_same_data(run, trial.stored.required_run)
         if "stop-at" in trial.case.options:
             _require_unmet_target(run, self.workload.target)
+
+    def _local_outcomes(self, trials: list[Trial]) -> list[Outcome]:
+        return sweep_cases.find_cases([trial.case for trial in trials], case_state.Folder(self.folder))
 
     def _setting_number(self, trial: Trial) -> int:
         seed = trial.case.config["seed"]

@@ -21,8 +21,8 @@ def stl_fw_file(degree: int, seed: int) -> str:
 
 def stated_skew(config: dict) -> str:
     """Returns a run's skew as a sweep file states it. This undoes split_file()."""
-    file = re.fullmatch(rf"file:(?P<name>.+)-seed{config.get('seed')}\.h5@\w+", config["skew"])
-    if not file:
+    file = re.fullmatch(r"file:(?P<name>.+)-seed(?P<seed>\d+)\.h5@\w+", config["skew"])
+    if not file or file["seed"] != str(config.get("seed")):
         return config["skew"]
     from skewbench.data.published_splits import is_known  # its imports are slow
 
@@ -31,5 +31,5 @@ def stated_skew(config: dict) -> str:
 
 def stated_topology(config: dict) -> str:
     """Returns a run's topology as a sweep file states it. This undoes stl_fw_file()."""
-    file = re.fullmatch(rf"file:stl_fw-(?P<degree>\d+)-seed{config.get('seed')}\.txt@\w+", config["topology"])
-    return f"stl_fw:{file['degree']}" if file else config["topology"]
+    file = re.fullmatch(r"file:stl_fw-(?P<degree>\d+)-seed(?P<seed>\d+)\.txt@\w+", config["topology"])
+    return f"stl_fw:{file['degree']}" if file and file["seed"] == str(config.get("seed")) else config["topology"]

@@ -5,6 +5,8 @@ Any defect in a file raises UnreadableResult, so that callers can skip the file,
 
 from __future__ import annotations
 
+import collections
+import contextlib
 import multiprocessing
 import re
 import zlib
@@ -14,12 +16,12 @@ import h5py
 import numpy as np
 
 from skewbench import Error
-from skewbench.hdf5_file import open_hdf5, read_attributes
+from skewbench.hdf5_file import open_datasets, open_hdf5, read_attributes
 from skewbench.results.liveness import writer_may_live
 from skewbench.results.run import CLOCK, COLUMNS, METRIC_PREFIX, OLD_CLOCK, Run  # noqa: F401
 
 SCHEMA = 3
-READ_TIMEOUT = 60.0  # seconds; a normal read takes a few hundredths
+READ_TIMEOUT = 60.0  # seconds; a normal read takes a few thousandths
 UNFINISHED_NAME = re.compile(r"\.(running|interrupted-\d+)\.txt$")
 RECORDED = (float, "workers")  # the same for every dataset in the group `recorded`
 GROUPS = ("config", "environment", "topology", "model")
@@ -36,14 +38,24 @@ class UnreadableResult(Error):
 
 def read_run(path: Path | str) -> Run:
     """Returns the Run in one file. Raises UnreadableResult."""
-    path = Path(path)
-    if UNFINISHED_NAME.search(path.name):
-        found = _run_or_reason(_read_text, path)
-    else:
-        found = _read_in_child_process(path)
-    if isinstance(found, str):
-        raise UnreadableResult(f"{path.name} cannot be read: {found}")
+    (found,) = read_runs([Path(path)])
+    if isinstance(found, UnreadableResult):
+        raise found
     return found
+
+
+def read_runs(files: list[Path]) -> list[Run | UnreadableResult]:
+    """Returns the Run in each file, or the reason why it has none. This is much faster than read_run() for each."""
+    found = {path: _run_or_reason(_read_text, path) for path in files if UNFINISHED_NAME.search(path.name)}
+    pending = [path for path in dict.fromkeys(files) if path not in found]
+    while pending:
+        answers = _read_in_child_process(pending)
+        found.update(zip(pending, answers))
+        del pending[: len(answers)]
+    return [
+        UnreadableResult(f"{path.name} cannot be read: {answer}") if isinstance(answer := found[path], str) else answer
+        for path in files
+    ]
 
 
 def read_folder(folder: Path | str) -> tuple[list[Run], list[str]]:
@@ -56,36 +68,44 @@ def read_folder(folder: Path | str) -> tuple[list[Run], list[str]]:
         files = [folder]
     else:
         files = [path for path in sorted(folder.glob("*.*")) if _is_result(path.name)]
-    runs, skipped = [], []
-    for path in files:
-        try:
-            runs.append(read_run(path))
-        except UnreadableResult as error:
-            skipped.append(str(error))
-    return runs, skipped
+    found = read_runs(files)
+    return [run for run in found if isinstance(run, Run)], [str(error) for error in found if not isinstance(error, Run)]
 
 
 def _is_result(name: str) -> bool:
     return UNFINISHED_NAME.sub(".h5", name).endswith(".h5")
 
 
-def _read_in_child_process(path: Path) -> Run | str:
-    """Isolates HDF5, which can crash or hang on a damaged file."""
+def _read_in_child_process(files: list[Path]) -> list[Run | str]:
+    """Isolates HDF5, which can crash or hang on a damaged file. Answers for at least the first of the files.
+
+    A damaged file may also corrupt the process. So no answer after a failure counts, and a crash is blamed on a file
+    only if it was the first.
+    """
     receiver, sender = multiprocessing.Pipe(duplex=False)
-    context = multiprocessing.get_context("fork")
-    reader = context.Process(target=lambda: sender.send(_run_or_reason(_read_hdf5, path)), daemon=True)
+
+    def send_answers() -> None:
+        receiver.close()  # so that it ends if its parent is killed
+        with contextlib.suppress(BrokenPipeError):
+            for path in files:
+                sender.send(_run_or_reason(_read_hdf5, path))
+
+    reader = multiprocessing.get_context("fork").Process(target=send_answers, daemon=True)
     reader.start()
     sender.close()
+    answers: list[Run | str] = []
     try:
-        if not receiver.poll(READ_TIMEOUT):
-            return "it is damaged (HDF5 hangs)"
-        return receiver.recv()
-    except EOFError:
-        return "it is damaged (HDF5 crashes)"
+        for _ in files:
+            answers.append(receiver.recv() if receiver.poll(READ_TIMEOUT) else "it is damaged (HDF5 hangs)")
+            if isinstance(answers[-1], str):
+                break
+    except (EOFError, OSError):
+        return answers or ["it is damaged (HDF5 crashes)"]
     finally:
         reader.kill()
         reader.join()
         receiver.close()
+    return answers
 
 
 def _run_or_reason(read, path: Path) -> Run | str:
@@ -107,15 +127,27 @@ def _read_hdf5(path: Path) -> Run:
     if not h5py.is_hdf5(path):
         raise ValueError("it is not an HDF5 file")
     with open_hdf5(path, "r") as file:
-        attributes = {key: str(value) for key, value in read_attributes(file).items()}
-        _check_format(attributes)
-        if attributes["status"] != "complete":
-            raise ValueError(f"it has the name of a complete run but its status is '{attributes['status']}'")
-        recorded = [f"recorded/{name}" for name in file.get("recorded", ())]
-        attributes |= {f"{name}/sentence": name.removeprefix("recorded/") for name in recorded}  # unless it has one
-        for name in (*GROUPS, *recorded):
-            attributes |= {f"{name}/{key}": str(value) for key, value in read_attributes(file[name]).items()}
-        return _make_run(path, "complete", attributes, file)
+        return _read_groups(path, file["/"])  # closing is faster once the objects of that function are gone
+
+
+def _read_groups(path: Path, root: h5py.Group) -> Run:
+    datasets = open_datasets(root)
+    attributes = {key: str(value) for key, value in read_attributes(root, datasets).items()}
+    _check_format(attributes)
+    if attributes["status"] != "complete":
+        raise ValueError(f"it has the name of a complete run but its status is '{attributes['status']}'")
+    for name in GROUPS:
+        group = root[name]
+        members = open_datasets(group)
+        datasets |= {f"{name}/{key}": dataset for key, dataset in members.items()}
+        attributes |= {f"{name}/{key}": str(value) for key, value in read_attributes(group, members).items()}
+    for name in ("partition", "recorded"):
+        if root.id.links.exists(name.encode()):
+            datasets |= {f"{name}/{key}": dataset for key, dataset in open_datasets(root[name]).items()}
+    for name in root.get("recorded", ()):  # in the file's order
+        description = read_attributes(h5py.Dataset(datasets[f"recorded/{name}"].id)).get("sentence", name)
+        attributes[f"recorded/{name}/sentence"] = str(description)
+    return _make_run(path, "complete", attributes, datasets)
 
 
 def _read_text(path: Path) -> Run:
@@ -173,7 +205,7 @@ def _row_shapes(attributes: dict[str, str], datasets) -> dict[str, list[int]]:
         "": [],
         "workers": [int(attributes["config/workers"])],
         "ranks": [int(attributes["environment/ranks"])],
-        "evaluated workers": [len(datasets["evaluated_workers"])],
+        "evaluated workers": [datasets["evaluated_workers"].shape[0]],
         "classes": [datasets[HISTOGRAM].shape[-1] if HISTOGRAM in datasets else 0],
     }
 
@@ -182,11 +214,14 @@ def _make_run(path: Path, state: str, attributes: dict[str, str], datasets) -> R
     """Validates the contents of either format. `attributes` and `datasets` are keyed by HDF5 path."""
     shapes = _row_shapes(attributes, datasets)
 
-    def group(name):
-        return {key.split("/")[1]: value for key, value in attributes.items() if key.startswith(f"{name}/")}
+    groups: dict[str, dict[str, str]] = collections.defaultdict(dict)
+    for key, value in attributes.items():
+        group, *names = key.split("/")
+        if names:
+            groups[group][names[0]] = value
 
     def column(name, kind, axis):
-        return _checked(name, datasets[name], kind, [len(datasets["epoch"]), *shapes[axis]])
+        return _checked(name, datasets[name], kind, [datasets["epoch"].shape[0], *shapes[axis]])
 
     run = Run(
         path=path,
@@ -199,10 +234,13 @@ def _make_run(path: Path, state: str, attributes: dict[str, str], datasets) -> R
         host=attributes.get("host", ""),
         pid=int(attributes.get("pid", 0)),
         rows={name: column(name, kind, axis) for name, (kind, axis) in COLUMNS.items()},
-        recorded={name: column(f"recorded/{name}", *RECORDED) for name in group("recorded")},
-        descriptions=group("recorded"),
-        evaluated_workers=datasets["evaluated_workers"][:],
-        **{name: group(name) for name in GROUPS},
+        recorded={name: column(f"recorded/{name}", *RECORDED) for name in groups["recorded"]},
+        descriptions=groups["recorded"],
+        evaluated_workers=_checked("evaluated_workers", datasets["evaluated_workers"], int, [None]),
+        config=groups["config"],
+        environment=groups["environment"],
+        topology=groups["topology"],
+        model=groups["model"],
     )
     if not np.all(np.diff(run.rows["epoch"]) > 0):
         raise ValueError("its epochs are not increasing")
@@ -250,11 +288,12 @@ def _checked(name: str, dataset, kind: type, shape: list[int | None]) -> np.ndar
         raise ValueError(
             f"its dataset '{name}' is {dataset.dtype} of shape {dataset.shape}, not {kind.__name__} of shape {wanted}"
         )
-    values = dataset[:].astype(kind)
+    values = dataset.astype(kind)
     if name.startswith("recorded/") or "loss" in name:
         return values
     highest = 1 if "accuracy" in name else np.inf
-    impossible = values[(values < 0) | (values > highest)]  # NaN passes: a task without classes has no accuracy
+    # NaN passes: a task without classes has no accuracy.
+    impossible = values[(values < 0) | (values > highest) if highest == 1 else values < 0]
     if impossible.size:
         raise ValueError(f"its dataset '{name}' holds {impossible[0]:g}, outside the range 0 to {highest:g}")
     return values

@@ -6,6 +6,7 @@ count as one version, which is never OUTDATED. A user's run is, like a result fi
 
 from __future__ import annotations
 
+import contextlib
 import csv
 import functools
 import hashlib
@@ -32,6 +33,7 @@ FOLDER = paths.WORK / "results/stored"  # add() writes here
 SHIPPED = paths.ROOT / "results/stored"  # the suite's own runs; in a clone, the same folder
 
 COMM_TRACES = ".timetables.jsonl"  # beside the CSV of runs that have them
+LOCK = "writers.lock"  # beside the CSVs
 # {column: its key in Run.environment}
 ENVIRONMENT = {"revision": "git_revision"} | {
     key: key for key in ("build", "instruction_set", "cpu", "compiler", "mpi", "onednn", "hdf5")
@@ -55,6 +57,7 @@ COLUMNS = [
     *("case", *ENVIRONMENT, "started", "core_seconds", "verdict", "warning", "digest"),
     *(*CURVES, "recorded", "lowest_loss", "evaluated_workers", "class_histogram", "options"),
 ]
+HEADER = ",".join(COLUMNS) + "\n"
 STAR = ("upload_bytes", "download_bytes")  # keys of the column `recorded`
 WORST_CLASS = "accuracy_worst_class"  # another; older rows lack it
 WORST_TO_END = "accuracy_worst_to_end"  # likewise
@@ -225,26 +228,58 @@ def find(run_id: str) -> Outcome:
     return next(iter(found.values()))
 
 
-def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
-    """Stores a complete run, unless this very run is stored already. Another run of its case becomes a repeat.
+class Writer:
+    """Appends runs to the CSV of a sweep. It reads each row of that file once, whichever writer has added it."""
 
-    Writers hold a lock. A reader, or a crash, sees the file either with the whole row or without it.
-    `core_seconds` defaults to the run's wall time, times its ranks and threads.
-    """
-    row = to_row(run, core_seconds)
-    path = FOLDER / f"{sweep}.csv"
-    FOLDER.mkdir(parents=True, exist_ok=True)
-    with liveness.exclusive_lock(FOLDER / "writers.lock"):
-        before = ",".join(COLUMNS)
-        if path.exists():
-            if any((other.name, other.started) == (run.name, run.started) for other in read(path)):
-                return
-            before = path.read_text(encoding="utf-8").rstrip("\n") or before
-        if "timetable" in run.environment:
-            _add_comm_trace(path, run)
+    def __init__(self, sweep: str):
+        self._path = FOLDER / f"{sweep}.csv"
+        self._known: set[tuple[str, str]] = set()  # the name and start of each run
+        self._last_line = b""
+        self._last_line_offset = 0
+
+    def add(self, run: Run, core_seconds: float | None = None) -> None:
+        """Stores a complete run, unless this very run is stored already. Another run of its case becomes a repeat.
+
+        Writers hold a lock. A full disk leaves the file as it was.
+        `core_seconds` defaults to the run's wall time, times its ranks and threads.
+        """
         line = io.StringIO()
-        csv.DictWriter(line, COLUMNS, lineterminator="\n").writerow(row)
-        _replace(path, f"{before}\n{line.getvalue()}")
+        csv.DictWriter(line, COLUMNS, lineterminator="\n").writerow(to_row(run, core_seconds))
+        self._path.parent.mkdir(parents=True, exist_ok=True)
+        with liveness.exclusive_lock(self._path.with_name(LOCK)):
+            self._read_new_rows()
+            if (run.name, run.started) in self._known:
+                return
+            if "timetable" in run.environment:
+                _add_comm_trace(self._path, run)
+            if self._last_line:
+                separator = "" if self._last_line.endswith(b"\n") else "\n"
+                atomic_file.append_text(self._path, separator + line.getvalue())
+            else:
+                _replace(self._path, HEADER + line.getvalue())
+
+    def _read_new_rows(self) -> None:
+        """Raises Error if one is damaged. It starts over if the last line that it knows has moved."""
+        added = b""
+        with contextlib.suppress(FileNotFoundError), open(self._path, "rb") as file:
+            file.seek(self._last_line_offset)
+            added = file.read()
+        if not added.startswith(self._last_line):
+            self._known, self._last_line, self._last_line_offset = set(), b"", 0
+            return self._read_new_rows()
+        content = HEADER.encode() + added[len(self._last_line) :] if self._last_line else added
+        try:
+            self._known.update((run.name, run.started) for run in _parse(self._path, content))
+        except Error:
+            _parse(self._path, self._path.read_bytes())  # raises it with the number of the line in the file
+            raise
+        start = added.rfind(b"\n", 0, -1) + 1
+        self._last_line, self._last_line_offset = added[start:], self._last_line_offset + start
+
+
+def add(sweep: str, run: Run, core_seconds: float | None = None) -> None:
+    """Stores a single run, as Writer.add() does."""
+    Writer(sweep).add(run, core_seconds)
 
 
 def _replace(path: Path, text: str) -> None:
@@ -320,7 +355,12 @@ def notes(shown: Iterable[Outcome]) -> list[str]:
 
 def read(path: Path) -> list[StoredRun]:
     """Returns the runs of one CSV in their order. Callers share them, and must not change them. Raises Error."""
-    return list(_parse(Path(path), Path(path).read_bytes()))
+    path = Path(path)
+    content = path.read_bytes()
+    if not content.endswith(b"\n") and path.with_name(LOCK).exists():  # a writer may be appending a row
+        with contextlib.suppress(OSError), liveness.exclusive_lock(path.with_name(LOCK)):
+            content = path.read_bytes()
+    return list(_parse(path, content))
 
 
 @functools.lru_cache(maxsize=64)

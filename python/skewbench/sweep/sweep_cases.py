@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import collections
-import contextlib
 import os
 import re
 from collections.abc import Iterable, Sequence
@@ -15,7 +14,7 @@ from skewbench.report.findings import Claim, Finding
 from skewbench.report.sweep_results import SweepResults, Tuning
 from skewbench.results import outdated_tasks, stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, UNSTATED, Outcome
-from skewbench.results.results_file import UNFINISHED_NAME, UnreadableResult, read_folder, read_run
+from skewbench.results.results_file import UNFINISHED_NAME, UnreadableResult, read_folder, read_run, read_runs
 from skewbench.results.run import Run
 from skewbench.sweep import case_state, driver, sweep_file
 from skewbench.sweep.case import Case
@@ -89,7 +88,9 @@ def match_runs(cases: list[Case], runs: Iterable[Run]) -> list[Run | None]:
 
     A case that the driver has named matches by that name. Any other matches by the options that it states.
     """
-    by_name = stored.outcomes_by_case(runs)
+    names = {case.name for case in cases}
+    are_named = all(case.text for case in cases)
+    by_name = stored.outcomes_by_case(run for run in runs if not are_named or run.name in names)
     by_seed = collections.defaultdict(list)  # only to shorten the search
     for outcome in by_name.values():
         by_seed[outcome.options["seed"]].append(outcome)
@@ -120,8 +121,16 @@ def load_runs(sources: Iterable[Path | str], folder: Path | str, check_build: bo
         raise Error(f"there is no file or folder {', '.join(absent)}")
     outcomes: list[Outcome] = []
     notes = []
+    files = [source for source in found if source.suffix != ".csv" and source.is_file()]
+    read = dict(zip(files, read_runs(files)))
+    hashes = _build_hashes([run for run in read.values() if isinstance(run, Run)]) if check_build else None
     for source in found:
-        if source.suffix == ".csv":
+        answer = read.get(source)
+        if isinstance(answer, Run):
+            outcomes.append(_outcome_without_case(answer, hashes, case_state.Folder(source)))
+        elif answer:
+            notes.append(f"not read: {answer}")
+        elif source.suffix == ".csv":
             stored_runs = stored.read(source)
             outcomes += stored.outcomes_by_case(stored_runs).values()
         else:
@@ -182,13 +191,17 @@ def collect(
         return SweepResults(name, folder, outcomes, notes, problems=problems)
     if others and are_named:
         notes.append("not in the sweep file: " + ", ".join(found))
-    hashes = _build_hashes(others) if check_build else {}
-    for run in others:
-        edited = user_sources.changed(run.user_sources)
-        if check_build:
-            edited += user_code.edited_files(run)
-        outcomes.append(_run_outcome(run, hashes.get(run.case), now, edited))
+    hashes = _build_hashes(others) if check_build else None
+    outcomes += [_outcome_without_case(run, hashes, now) for run in others]
     return SweepResults(name, folder, outcomes, notes, problems=problems)
+
+
+def _outcome_without_case(run: Run, hashes: dict[str, str] | None, now: case_state.Folder) -> Outcome:
+    """`hashes` are those of _build_hashes(), or None if the sources are not to be checked."""
+    edited = user_sources.changed(run.user_sources)
+    if hashes is None:
+        return _run_outcome(run, None, now, edited)
+    return _run_outcome(run, hashes.get(run.case), now, edited + user_code.edited_files(run))
 
 
 def changed_files(folder: Path, cases: list[Case]) -> dict[str, list[str]]:
@@ -279,27 +292,32 @@ def _failure_notes(now: case_state.Folder) -> list[str]:
 
 
 def find_case(folder: Path, case: Case, now: case_state.Folder | None = None) -> Outcome:
-    """Returns the outcome of a case, reading only its own files. `now` is a snapshot of the folder to reuse.
+    """Returns the outcome of one case, as find_cases() does. `now` is a snapshot of the folder to reuse."""
+    return find_cases([case], now or case_state.Folder(folder))[0]
+
+
+def find_cases(cases: list[Case], now: case_state.Folder) -> list[Outcome]:
+    """Returns the outcome of each case, reading only their own files.
 
     It compares files only; current_task.checked() also compares the task's samples and model.
     """
-    now = now or case_state.Folder(folder)
-    runs = []
-    for path in now.result_files(now.find(case)):
-        with contextlib.suppress(UnreadableResult):  # _case_outcome() explains a damaged result
-            runs.append(read_run(path))
-    return _case_outcome(case, _best_run_per_case(runs, []).get(case.name), now)
+    own_files = [now.result_files(now.find(case)) for case in cases]
+    files = [path for each in own_files for path in each]
+    # _case_outcome() explains a damaged result.
+    readable = {path: run for path, run in zip(files, read_runs(files)) if isinstance(run, Run)}
+    outcomes = []
+    for case, each in zip(cases, own_files):
+        runs = [readable[path] for path in each if path in readable]
+        outcomes.append(_case_outcome(case, _best_run_per_case(runs, []).get(case.name), now))
+    return outcomes
 
 
 def missing_models(folder: Path, cases: list[Case]) -> list[str]:
     """Returns a message for each case that has finished earlier, without the model that its `save-model` asks for."""
-    now = case_state.Folder(folder)
+    saving = [case for case in cases if case.options.get("save-model") is not None]
     messages = []
-    for case in cases:
-        wanted = case.options.get("save-model")
-        if wanted is None:
-            continue
-        outcome = find_case(folder, case, now)
+    for case, outcome in zip(saving, find_cases(saving, case_state.Folder(folder))):
+        wanted = case.options["save-model"]
         if outcome.complete and outcome.required_run.lacks_model(wanted):
             path = paths.relative(outcome.required_run.path)
             messages.append(f"{path} was made without --save-model {wanted}; move it away to train its case again")

@@ -87,11 +87,12 @@ def check_rates(file: SweepFile, build_tasks: bool = True) -> None:
     check_tasks(file, build_tasks)
     if file.untuned().keys() & file.current_tasks.keys():
         as_in_reports = Part(file.with_overrides([])).sweep()  # the copy has built no task
-        for case in as_in_reports.cases:
-            current_task.checked(case, sweep_cases.find_case(RUNS / file.name, case))
+        outcomes = sweep_cases.find_cases(as_in_reports.cases, case_state.Folder(RUNS / file.name))
+        for case, outcome in zip(as_in_reports.cases, outcomes):
+            current_task.checked(case, outcome)
 
 
-def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
+def _task(runner: Runner, sweep: Sweep, case: Case, writer: stored.Writer) -> Task:
     def store(task: Task, outcome: Outcome) -> None:
         if not outcome.finished:
             return
@@ -104,7 +105,7 @@ def _task(runner: Runner, sweep: Sweep, case: Case) -> Task:
             raise Error(f"not stored: {run.path} came from other sources; remove it to run it again")
         if run.force_resumed:
             raise Error(f"not stored: {run.path} used if-changed=resume after a change; remove it to run it again")
-        stored.add(sweep.name, run, task.core_seconds())
+        writer.add(run, task.core_seconds())
 
     return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store if runner.settings.store else None)
 
@@ -119,11 +120,14 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
     snapshot = case_state.Folder(folder)
     builds = {case.name: case.build_hash for case in sweep.cases}
     known = stored.checked_outcomes(stored.runs(), builds) if runner.settings.store else {}
+    writer = stored.Writer(sweep.name)
     tasks, multi_node = [], 0
-    for case in sweep.cases:
-        if case.name in known and not runner.is_due(known[case.name]) and not _is_edited(case, snapshot, dry_run):
+    current = {name for name, outcome in known.items() if not runner.is_due(outcome)}
+    cases = [case for case in sweep.cases if case.name not in current or case.runs_user_code]
+    for case, outcome in zip(cases, sweep_cases.find_cases(cases, snapshot)):
+        # Only a result shows a change of the user's modules or data. A stored run cannot.
+        if case.name in current and not (outcome if dry_run else current_task.checked(case, outcome)).edited:
             continue
-        outcome = sweep_cases.find_case(folder, case, snapshot)
         if repeated is not None and case.runs_user_code and re.search(repeated, case.name):
             outcome = _start_over(case, outcome, folder, dry_run)
         if not dry_run:
@@ -132,7 +136,7 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
         if (case.nodes or 1) > 1 and not outcome.complete:
             multi_node += 1
         elif runner.settings.store or runner.is_due(outcome) or not outcome.complete:
-            tasks.append(_task(runner, sweep, case))  # if it is not due, the runner stores or explains it
+            tasks.append(_task(runner, sweep, case, writer))  # if it is not due, the runner stores or explains it
     due = [task for task in tasks if runner.is_due(known[task.case.name])]
     if sweep.merged:
         say(f"{sweep.name}: merged {sweep.merged} repeated combinations")
@@ -152,14 +156,6 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
     explain_kept_results(outcomes)
     for message in sweep_cases.missing_models(folder, sweep.cases):
         runner.fail(message)
-
-
-def _is_edited(case: Case, snapshot: case_state.Folder, dry_run: bool) -> bool:
-    """Returns whether a case's result shows a change of the user's modules or data, which a stored run cannot."""
-    if not case.runs_user_code:
-        return False
-    outcome = sweep_cases.find_case(snapshot.folder, case, snapshot)
-    return bool((outcome if dry_run else current_task.checked(case, outcome)).edited)
 
 
 def _start_over(case: Case, outcome: Outcome, folder: Path, dry_run: bool) -> Outcome:
@@ -195,7 +191,7 @@ def explain_kept_results(outcomes: list[Outcome]) -> None:
 def read_outcomes(sweep: Sweep, snapshot: case_state.Folder, build_tasks: bool = False) -> list[Outcome]:
     """Returns the outcome of each case. With `build_tasks`, it runs the user's task(), as the runner would."""
     with Spinner("Reading the results"):
-        outcomes = [sweep_cases.find_case(snapshot.folder, case, snapshot) for case in sweep.cases]
+        outcomes = sweep_cases.find_cases(sweep.cases, snapshot)
         if build_tasks:
             outcomes = list(map(current_task.checked, sweep.cases, outcomes))
     return outcomes

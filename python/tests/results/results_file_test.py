@@ -9,7 +9,9 @@ import h5py
 import numpy as np
 import pytest
 
+from skewbench.results import results_file
 from skewbench.results.results_file import UnreadableResult, read_folder, read_run
+from skewbench.sweep import sweep_cases
 from tests.results.example_results import write_example
 
 
@@ -163,3 +165,29 @@ def test_a_folder_skips_and_reports_bad_files(write, tmp_path):
     assert [run.path for run in runs] == [good]
     assert [message.split()[0] for message in skipped] == ["bad.h5"]
     assert read_folder(tmp_path / "absent") == ([], [])
+
+
+def test_one_process_reads_all_files_and_a_crash_costs_only_its_own(write, tmp_path, monkeypatch):
+    good = write().read_bytes()
+    folder = tmp_path / "copies"
+    folder.mkdir()
+    for name in "abcde":
+        (folder / f"{name}.h5").write_bytes(good)
+    forks = []
+    fork, read = os.fork, results_file._read_hdf5
+    monkeypatch.setattr(os, "fork", lambda: forks.append(1) or fork())
+    assert len(read_folder(folder)[0]) == len(sweep_cases.load_runs(folder.iterdir(), "").cases) == 5
+    assert len(forks) == 2
+
+    seen = []  # by the current process
+
+    def fragile(path):
+        seen.append(path.stem)
+        if path.stem == "b" or seen[-2:] == ["c", "d"]:  # as if c had corrupted the memory
+            os._exit(1)
+        return read(path)
+
+    monkeypatch.setattr(results_file, "_read_hdf5", fragile)
+    runs, skipped = read_folder(folder)
+    assert [run.path.stem for run in runs] == list("acde")
+    assert skipped == ["b.h5 cannot be read: it is damaged (HDF5 crashes)"]

@@ -326,3 +326,37 @@ def test_the_route_of_encoded_means_is_named_too(make_run, options):
     run = make_run(options={"network": "gaia", **options}, mean_route="ring")
     text = table.clock_description(Grid([Outcome(run.config, run.case, run.verdict, run)]))
     assert text.endswith(f"In bf16 or int8, it is always sent {table.ROUTES['direct']}.")
+
+
+def test_a_writer_appends_and_parses_each_row_once(make_run, monkeypatch):
+    run = make_run()
+    repeats = [dataclasses.replace(run, started=f"{number:02}") for number in range(20)]
+    parsed = []
+    parse = stored.StoredRun
+    monkeypatch.setattr(stored, "StoredRun", type("Counted", (parse,), {}))
+    monkeypatch.setattr(stored.StoredRun, "__init__", lambda *row: parsed.append(1) or parse.__init__(*row))
+    path = stored.FOLDER / "s.csv"
+    writer, files = stored.Writer("s"), set()
+    for repeat in repeats:
+        writer.add(repeat)
+        files.add(path.stat().st_ino)
+    assert (len(parsed), len(files)) == (19, 1)
+
+
+def test_a_writer_sees_the_rows_of_others_and_edits(make_run):
+    run = make_run()
+    first, second, third = (dataclasses.replace(run, started=name) for name in "abc")
+    path = stored.FOLDER / "s.csv"
+    writer = stored.Writer("s")
+    writer.add(first)
+    stored.add("s", second)
+    writer.add(second)
+    header, _, row = path.read_text().splitlines()
+    path.write_text(f"{header}\n{row}")
+    writer.add(first)
+    writer.add(second)
+    assert [run.started for run in stored.runs("s")] == ["b", "a"]
+    with open(path, "a") as file:
+        file.write(row[:50])
+    with pytest.raises(Error, match="line 4 of .*s.csv is damaged"):
+        writer.add(third)
