@@ -112,13 +112,20 @@ def submitted(script: Path) -> dict[str, dict[int, str]]:
 
 
 class Folder:
-    """A snapshot of a results folder. File names are read once, and logs only when needed."""
+    """A snapshot of a results folder. File names are read once, and logs only when needed.
 
-    def __init__(self, folder: Path):
+    With `stem`, it has only that case's result, log and running file, and costs the same in a folder of any size.
+    """
+
+    def __init__(self, folder: Path, stem: str = ""):
         self.folder = Path(folder)
         queue = slurm_queue(folder)  # first, so that a case that leaves the queue meanwhile is seen with its result
         self.knows_jobs = queue is not None
         self.queue = queue or {}
+        if stem:
+            own_names = [f"{stem}.{kind}" for kind in ("running.txt", "log", "h5")]  # a run ends by creating the last
+            self.names = {name for name in own_names if os.path.lexists(self.folder / name)}
+            return
         try:
             self.names = set(os.listdir(folder))
         except OSError:  # nothing has run yet, or the path is a single file
@@ -130,6 +137,10 @@ class Folder:
         if stems and not case.shares_id:
             case.stem = min(stems)[1]
         return case.stem
+
+    def add_log(self, case: Case) -> None:
+        """Lets find() know the stem of a case that has started after the snapshot."""
+        self._stems_by_id[case.id].append((3, case.stem))
 
     def state(self, stem: str) -> Status:
         """Returns the state of the case with this stem, and the reason for it."""

@@ -32,6 +32,7 @@ from skewbench.sweep.case import Case
 FAILURES = ("FAILED", "UNREADABLE")
 LONG_CASE_SECONDS = 60  # a case that runs longer is announced in the log
 LOG_INTERVAL_SECONDS = 10  # minimum time between progress lines in a log
+LISTING_SECONDS = 30  # how long the file names from the listing of a folder are trusted
 
 
 @dataclass
@@ -119,6 +120,7 @@ class Runner:
         self._last_line = 0.0
         self._driver_copy: Path | None = None
         self._is_silent = False
+        self._listings: dict[Path, tuple[float, case_state.Folder]] = {}  # each with its time
 
     @property
     def is_stopped(self) -> bool:
@@ -156,7 +158,7 @@ class Runner:
         if self.settings.store and tasks and not self._driver_copy:
             self._driver_copy = copy_driver()
         cleanup.catch_signals(self._note_signal)
-        _note_checkpoints(tasks)
+        self._note_checkpoints(tasks)
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
         self._last_line = self._began
         self._cases_resumed = 0.0
@@ -304,8 +306,22 @@ class Runner:
                 return False
         return len(running) < slots
 
+    def _listing(self, folder: Path) -> case_state.Folder:
+        """Returns a recent snapshot. One for each case would take quadratic time in a sweep of short cases."""
+        if folder not in self._listings or time.monotonic() - self._listings[folder][0] > LISTING_SECONDS:
+            self._listings[folder] = time.monotonic(), case_state.Folder(folder)
+        return self._listings[folder][1]
+
+    def _note_checkpoints(self, tasks: list[Task]) -> None:
+        """Sets each task's `fraction_saved`. Its case takes the name of the files that it already has."""
+        self._listings.clear()
+        for task in tasks:
+            snapshot = self._listing(task.folder)
+            task.fraction_saved = snapshot.fraction_saved(snapshot.find(task.case))
+
     def _start(self, task: Task) -> None:
-        outcome = current_task.checked(task.case, sweep_cases.find_case(task.folder, task.case))
+        self._listing(task.folder).find(task.case)  # a runner with other axes gives the case's files other names
+        outcome = current_task.checked(task.case, _current_outcome(task))
         is_replaced = task.again and outcome.complete and outcome.outdated
         if not is_replaced and not self.is_due(outcome):  # an earlier or a concurrent runner has taken it
             self._report(task, outcome, seconds=0)
@@ -322,6 +338,7 @@ class Runner:
         except OSError as error:
             self._report(task, _without_run(task, "FAILED", f"{error.filename}: {error.strerror}"), seconds=0)
             return
+        self._listing(task.folder).add_log(task.case)
         self._jobs[slot] = RunningTask(task, attempt, task.core_seconds() or 0.0)
 
     def _collect(self, job: RunningTask) -> None:
@@ -330,7 +347,7 @@ class Runner:
         was_killed = not attempt.has_exited()
         attempt.end()
         self._cases_resumed += attempt.fraction_resumed
-        outcome = sweep_cases.find_case(task.folder, task.case)
+        outcome = _current_outcome(task)
         code = attempt.process.returncode
         if outcome.complete or outcome.state in ("RUNNING", "UNREADABLE"):  # possibly a concurrent runner's work
             attempt.close_log(f"exit {code} after {attempt.seconds:.1f} s")
@@ -406,12 +423,8 @@ def note_named_builds(cases: list[Case]) -> None:
         say(f"not checked, because it would start a program: which launcher {first_few(builds)} needs", sys.stderr)
 
 
-def _note_checkpoints(tasks: list[Task]) -> None:
-    """Sets each task's `fraction_saved`. Its case takes the name of the files that it already has."""
-    snapshots = {folder: case_state.Folder(folder) for folder in {task.folder for task in tasks}}
-    for task in tasks:
-        snapshot = snapshots[task.folder]
-        task.fraction_saved = snapshot.fraction_saved(snapshot.find(task.case))
+def _current_outcome(task: Task) -> Outcome:
+    return sweep_cases.find_case(task.folder, task.case, case_state.Folder(task.folder, task.case.stem))
 
 
 def _without_run(task: Task, state: str, reason: str = "") -> Outcome:

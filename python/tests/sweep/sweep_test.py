@@ -14,7 +14,7 @@ from skewbench.launch import mpi_launcher, processors
 from skewbench.sweep import sweep_file
 from skewbench.sweep.expansion import expand
 from skewbench.sweep.runner import Runner, Settings, Task
-from tests.fixture import TIMEOUT, processes, wait_for
+from tests.fixture import TIMEOUT, capture, processes, wait_for
 from tests.results.example_results import write_example
 from tests.sweep.fake_driver import TRAIN, Workspace, stem
 
@@ -60,6 +60,31 @@ def test_finished_cases_are_skipped(work):
     assert re.findall(r"--skew (\w+)", work.sweep("run", "--dry-run")) == ["third"]
     assert "2 with a result, 1 to run" in work.sweep("run")
     assert work.starts() == ["iid", "label", "third"]
+
+
+def test_more_cases_need_no_more_listings_and_readers(work):
+    script = """import runpy, sys
+from skewbench.sweep import runner
+runner.LISTING_SECONDS = float("inf")
+sys.addaudithook(lambda event, values: print("EVENT", event, *values) if event in ("os.fork", "os.listdir") else None)
+runpy.run_module("skewbench", run_name="__main__")"""
+
+    def events(verb):
+        code, output = capture(
+            [sys.executable, "-c", script, *work.command(verb)[3:]], cwd=work.root, env=work.environment
+        )
+        assert code == 0, output
+        return output
+
+    listings = []
+    for seeds in ([1], [2, 3, 4, 5]):
+        work.write(f"[[grid]]\nseed = {seeds}\n")
+        listings.append(len(re.findall(r"EVENT os.listdir \S*trial$", events("run"), re.MULTILINE)))
+    assert listings[0] == listings[1] > 0
+    for verb in ("status", "run"):
+        output = events(verb)
+        assert "4 finished" in output
+        assert output.count("EVENT os.fork") == 1
 
 
 def test_a_failed_case_is_reported_and_the_others_run(work):
