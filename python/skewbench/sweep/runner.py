@@ -17,10 +17,10 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from skewbench import Error, atomic_file, paths
+from skewbench import Error, paths
 from skewbench.launch import cleanup, launch, mpi_launcher, processors, repository, signals
 from skewbench.launch.progress import Bars, duration, say
 from skewbench.names import first_few
@@ -28,6 +28,7 @@ from skewbench.results.outcome import Outcome, state_text
 from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.attempt import Attempt
 from skewbench.sweep.case import Case
+from skewbench.sweep.task import RunningTask, Task
 
 FAILURES = ("FAILED", "UNREADABLE")
 LONG_CASE_SECONDS = 60  # a case that runs longer is announced in the log
@@ -44,64 +45,6 @@ class Settings:
     timeout: float | None = None  # seconds per case
     again: str | None = None  # outdated results are replaced if their case matches this pattern
     store: bool = False  # run a copy of the driver that knows its revision, and record CPU time
-
-
-@dataclass
-class Task:
-    """A case to run, with the folder of its files. `then` gets its outcome, and may return tasks to run next."""
-
-    case: Case
-    folder: Path
-    ranks: int | None = None
-    timeout: float | None = None
-    then: Callable[[Task, Outcome], list[Task] | None] | None = None
-    again: bool = False  # an outdated result is replaced, whatever the settings say
-    log: Path | None = None  # replaces the log beside the result
-    shows_accuracy: bool = True
-    fraction_saved: float = field(default=0.0, init=False)  # the work in its checkpoint
-
-    def file(self, suffix: str) -> Path:
-        """Returns the path of one of the case's files."""
-        return self.folder / f"{self.case.stem}.{suffix}"
-
-    @property
-    def log_file(self) -> Path:
-        """The file that gets the output of the run."""
-        return self.log or self.file("log")
-
-    def core_seconds(self) -> float | None:
-        """Returns the CPU time of all attempts that led to the result, or None if it is unknown."""
-        try:
-            return float(self.file("cost").read_text())
-        except (OSError, ValueError):
-            return None
-
-    @property
-    def is_timed(self) -> bool:
-        """Whether the sweep varies ranks or MPI settings, which only measured time tells apart."""
-        return bool(self.case.variant)
-
-
-@dataclass
-class RunningTask:
-    """A task that is running."""
-
-    task: Task
-    attempt: Attempt
-    earlier_core_seconds: float
-    is_announced: bool = False
-
-    def save_cost(self) -> None:
-        """Writes the CPU time so far beside the log. A resumed run adds that of the attempts before it."""
-        if self.attempt.process.returncode is not None:
-            return  # the launcher was reaped, and its times are gone
-        seconds = self.attempt.core_seconds()
-        if self.attempt.has_resumed:
-            seconds += self.earlier_core_seconds
-        elif self.earlier_core_seconds and not self.attempt.has_trained:
-            return  # it may still resume
-        with contextlib.suppress(OSError):
-            atomic_file.write_text(self.task.file("cost"), f"{seconds:.2f}\n", overwrite=True)
 
 
 class Runner:

@@ -17,9 +17,10 @@ from skewbench.spinner import Spinner
 from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import Sweep, cases_of, check_tasks, expand
-from skewbench.sweep.runner import Runner, Task, archive
+from skewbench.sweep.runner import Runner, archive
 from skewbench.sweep.sweep_cases import RUNS
 from skewbench.sweep.sweep_file import SweepFile
+from skewbench.sweep.task import Task
 
 
 @dataclass

@@ -23,8 +23,8 @@ from skewbench.results import user_code
 from skewbench.results.outcome import Outcome
 from skewbench.sweep import current_task, sweep_file
 from skewbench.sweep.expansion import ask_defaults, cases_of
-from skewbench.sweep.runner import Task
 from skewbench.sweep.sweep_file import SweepFile
+from skewbench.sweep.task import Task
 
 FOLDER = WORK / "results/tuning"
 MAX_MOVES = 30  # along the grid, before a search gives up
