@@ -2,6 +2,7 @@
 
 #include <numeric>
 
+#include "kernels/base/lanes.h"
 #include "kernels/testing/test_arrays.h"
 
 namespace skewbench::conv2d::conv2d_test {
@@ -137,7 +138,13 @@ const Case kCases[] = {
     {1, {8, 8, 32, 16, 5, 5, 1, 4}},
     {1, {4, 4, 16, 16, 5, 5, 1, 2}},
     {1, {8, 9, 16, 16, 5, 5, 1, 2}},
-    // the same edges with 32 channels, the fewest that Winograd takes with AVX-512
+    // pairs of channel blocks followed by a single one, with one strip and with several; long strips
+    {1, {8, 8, 48, 80, 3, 3, 1, 1}},
+    {3, {12, 12, 48, 48, 3, 3, 1, 1}},
+    {7, {12, 12, 80, 64, 3, 3, 1, 1}},
+    // a row of patches that is longer than a strip
+    {1, {8, 108, 16, 16, 3, 3, 1, 1}},
+    // the same edges with 32 channels, whose tiles are twice as wide with AVX-512
     {9, {6, 6, 32, 32, 3, 3, 1, 1}},
     {1, {2, 6, 32, 64, 3, 3, 1, 1}},
     {1, {4, 4, 64, 32, 3, 3, 1, 1}},
@@ -383,6 +390,13 @@ TEST(Conv2dHostUse, EarlierBatchSizesChangeNoBit) {
               << n << " samples, starting with " << order[0];
       }
     }
+}
+
+TEST(Conv2dHostUse, WinogradTakesMultiplesOf16Channels) {
+  if (!lanes::kHasAvx2) GTEST_SKIP() << "needs AVX2";
+  EXPECT_EQ(host_kernel_for({32, 32, 16, 16, 3, 3, 1, 1}), &winograd_4x4);
+  EXPECT_EQ(host_kernel_for({8, 8, 16, 48, 5, 5, 1, 2}), &winograd_4x4_5x5);
+  EXPECT_NE(host_kernel_for({32, 32, 24, 16, 3, 3, 1, 1}), &winograd_4x4);
 }
 
 TEST(Conv2dHostUse, PropagatesNan) {

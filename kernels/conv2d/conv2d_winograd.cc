@@ -6,7 +6,7 @@
 //
 // A strip of patches is transformed into a^2 matrices [patches][c]. Each is multiplied by a filter matrix [c][k],
 // and the products are transformed into outputs. The filter gradient is G' [(A dy A') * (B' patch B)] G,
-// summed over patches. The products run as 1x1 convolutions on the blocks of register_blocks.
+// summed over patches. All matrices are stored in blocks of 16 channels, so the products have constant strides.
 // A, B and G follow from the Toom-Cook interpolation points.
 //
 // Numerics: the transforms round sums of adjacent inputs. Outputs sum over channels, and the gradient over a
@@ -19,58 +19,113 @@
 #include "kernels/conv2d/conv2d_winograd.h"
 
 #include <algorithm>
-#include <vector>
+
+#include "kernels/base/prefetch.h"
 
 namespace skewbench::conv2d {
 namespace {
 
 using namespace winograd;
 
-/// Splits a batch's patches into strips of whole rows. A strip may span images.
-template <class Form>
-class Strips {
- public:
-  Strips(const Problem& problem, int64_t n)
-      : problem_(problem), image_(problem), columns_(problem.q() / kOutputs), rows_per_image_(problem.p() / kOutputs),
-        rows_(n * rows_per_image_), height_(std::clamp<int64_t>(Form::kPatches / columns_, 1, rows_)),
-        points_(ensure_size(scratch().patches,
-                            kPoints<Form> * matrix_stride(max_patches(), problem.c) + kTile * problem.c)) {}
-  int64_t max_patches() const { return height_ * columns_; }  ///< maximum patches per strip
+constexpr int64_t kChannels = 16;  // channels per block; a cache line
+constexpr int kRegisters = kChannels / kLanes;
+// Rows of a product that stay in registers; 6 needs 12 + 2 + 1 of 16 registers.
+constexpr int kRows = lanes::kHasAvx512 ? 16 : 6;
 
-  /// Calls visit(points [kPoints][count][c], count, offset) for each strip.
-  /// offset(patch) locates the patch's first output in y.
-  template <class Visit>
-  void for_each(const float* x, Visit visit) {
-    const int64_t c = problem_.c, pitch = image_.pitch();
-    for (int64_t first_row = 0; first_row < rows_; first_row += height_) {
-      const int64_t rows = std::min(height_, rows_ - first_row), count = rows * columns_;
-      for (int64_t i = 0; i < rows; ++i) {
-        const int64_t row = (first_row + i) % rows_per_image_;
-        if (row == 0) image_.fill(x + (first_row + i) / rows_per_image_ * problem_.x_size(1));
-        for (int64_t j = 0; j < columns_; ++j)
-          for (int64_t lane = 0; lane < c; lane += kLanes) {
-            const float* from = image_.data() + kOutputs * (row * pitch + j * c) + lane;
-            float* to = points_ + (i * columns_ + j) * c + lane;
-            transform<kSide<Form>, kSide<Form>, Form::inputs>(
-                [=](int64_t down, int64_t right) { return load<Lanes>(from + down * pitch + right * c); },
-                [=, step = matrix_stride(count, c)](int64_t down, int64_t right, Lanes value) {
-                  store(to + (down * kSide<Form> + right) * step, value);
-                });
-          }
-      }
-      visit(points_, count, [=, this](int64_t patch) {  // rows in y are contiguous across images
-        return kOutputs * ((first_row + patch / columns_) * problem_.q() + patch % columns_) * problem_.k;
-      });
-    }
+template <class Form>
+using Points = BlockedMatrices<Form, kChannels, kRows>;
+
+/// kHeight rows x kBlocks blocks of a product, in registers. `step` is the distance between the blocks in memory.
+template <int kHeight, int kBlocks>
+class Tile {
+ public:
+  /// Adds left[i * kRowStep] times a row of `right` to each row i.
+  template <int64_t kRowStep>
+  SKEWBENCH_INLINE void add_term(const float* left, const float* right, int64_t step) {
+    unrolled<kSums>([&](auto at) {
+      sums_[at] = fma(left[at / kWidth * kRowStep], load<Lanes>(right + column(at, step)), sums_[at]);
+    });
+  }
+  /// Calls put(address, sum) for each register.
+  template <class Put>
+  SKEWBENCH_INLINE void write(float* to, int64_t step, Put put) const {
+    unrolled<kSums>([&](auto at) { put(to + at / kWidth * kChannels + column(at, step), sums_[at]); });
   }
 
  private:
-  static constexpr int64_t kOutputs = Form::kOutputs;
-  Problem problem_;
-  PaddedImage image_;
-  int64_t columns_, rows_per_image_, rows_, height_;
-  float* points_;
+  static constexpr int kWidth = kBlocks * kRegisters, kSums = kHeight * kWidth;
+  static int64_t column(int at, int64_t step) { return at % kWidth / kRegisters * step + at % kRegisters * kLanes; }
+  Lanes sums_[kSums] = {};
 };
+
+/// Calls visit(first block, integral_constant<int, blocks>) over the blocks of a product's columns.
+/// With AVX-512 a block is one register, and pairs of them need fewer loads.
+template <class Visit>
+SKEWBENCH_INLINE void for_each_tile_width(int64_t blocks, Visit visit) {
+  int64_t first = 0;
+  if constexpr (kRegisters == 1)
+    for (; first + 2 <= blocks; first += 2) visit(first, std::integral_constant<int, 2>());
+  for (; first < blocks; ++first) visit(first, std::integral_constant<int, 1>());
+}
+
+/// Activations exceed the second-level cache, so the products prefetch what the next transform touches.
+template <class Form>
+class Prefetcher {
+ public:
+  explicit Prefetcher(const float* values) : values_(values) {}
+  /// Called at every point, it covers the pixels of kPatches patches, for one block of channels.
+  template <int kPatches>
+  SKEWBENCH_INLINE void fetch_part() {
+    constexpr int kLines = ceil_div(kPatches * Form::kOutputs * Form::kOutputs, kPoints<Form>);
+    unrolled<kLines>([&](auto line) { prefetch(values_, bytes_ + line * kAlignment); });
+    bytes_ += kLines * kAlignment;
+  }
+
+ private:
+  const float* values_;
+  std::uintptr_t bytes_ = 0;
+};
+
+/// Consecutive patches of a batch, which are numbered by image, row and column.
+template <class Form>
+struct Strip {
+  const Problem& problem;
+  int64_t first, count;
+
+  /// Calls visit(patch of the strip, sample, p, q), where p and q locate the patch's first output.
+  template <class Visit>
+  void for_each(Visit visit) const {
+    const int64_t p_extent = problem.p(), q_extent = problem.q();
+    const int64_t columns = q_extent / Form::kOutputs, rows = p_extent / Form::kOutputs;
+    int64_t sample = first / columns / rows, p = first / columns % rows * Form::kOutputs,
+            q = first % columns * Form::kOutputs;
+    for (int64_t patch = 0; patch < count; ++patch) {
+      visit(patch, sample, p, q);
+      q += Form::kOutputs;
+      if (q == q_extent) q = 0, p += Form::kOutputs;
+      if (p == p_extent) p = 0, ++sample;
+    }
+  }
+};
+
+/// B' patch B for a strip of x [n,h,w,c].
+template <class Form>
+[[gnu::flatten]] void transform_patches(const Strip<Form>& strip, const float* x, Points<Form> patches) {
+  const Problem problem = strip.problem;
+  const int64_t c = problem.c, pitch = problem.w * c;
+  const auto is_within = [](int64_t at, int64_t extent) { return uint64_t(at) < uint64_t(extent); };
+  strip.for_each([&](int64_t patch, int64_t sample, int64_t p, int64_t q) {
+    const int64_t top = p - problem.pad, left = q - problem.pad;
+    for (int64_t lane = 0; lane < c; lane += kLanes) {
+      const int64_t corner = (sample * problem.h + top) * pitch + left * c + lane;
+      const auto input = [&](int64_t i, int64_t j) {
+        const bool is_inside = is_within(top + i, problem.h) && is_within(left + j, problem.w);
+        return is_inside ? load<Lanes>(x + (corner + i * pitch + j * c)) : Lanes{};
+      };
+      transform<kSide<Form>, kSide<Form>, Form::inputs>(input, patches.writer(patch, lane));
+    }
+  });
+}
 
 // Measured on an AMD EPYC 7003 with AVX2 (README.md): TwoByThree is 1.1 to 2 times as fast as oneDNN and
 // register_blocks in all three directions, and gains with the channel count. FourByThree is another 1.2 to
@@ -78,110 +133,169 @@ class Strips {
 // With AVX-512, on an EPYC 9004, it trains that LeNet 1.8 times as fast.
 template <class Form>
 bool supports(const Problem& problem) {
-  return lanes::kHasAvx2 && fits<Form>(problem) && problem.c % kBlock == 0 && problem.k % kBlock == 0;
+  return lanes::kHasAvx2 && fits<Form>(problem) && problem.c % kChannels == 0 && problem.k % kChannels == 0;
 }
 
-/// [kPoints][k / kBlock][c][kBlock]
+/// [kPoints][tile of k][c][tile's width]
 template <class Form>
 void pack_filter(const Problem& problem, const float* filter, AlignedVector<float>& points) {
   constexpr int64_t r = Form::kTaps;
-  const int64_t c = problem.c, matrix = matrix_stride(c, problem.k);
+  const int64_t c = problem.c, row_size = r * r * c, matrix = matrix_stride(c, problem.k);
   points.resize(std::size_t(kPoints<Form> * matrix));
-  float* const blocks = ensure_size(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
-  block_filter(problem, kBlock, filter, blocks);
-  for (int64_t first_k = 0; first_k < problem.k; first_k += kBlock)
-    for (int64_t at = 0; at < c * kBlock; at += kLanes) {
-      const float* from = blocks + first_k * r * r * c + at;
-      float* to = points.data() + first_k * c + at;
+  for_each_tile_width(problem.k / kChannels, [&](int64_t out, int64_t blocks) {
+    const int64_t first = out * kChannels, width = blocks * kChannels;
+    float* const taps = ensure_size(scratch().gradient, row_size * width);  // [r][r][c][width]
+    transpose(width, row_size, filter + first * row_size, row_size, taps, width);
+    for (int64_t at = 0; at < c * width; at += kLanes) {
+      const float* from = taps + at;
+      float* to = points.data() + first * c + at;
       transform<r, kSide<Form>, Form::filter>(
-          [=](int64_t y, int64_t x) { return load<Lanes>(from + (r * y + x) * c * kBlock); },
+          [=](int64_t y, int64_t x) { return load<Lanes>(from + (r * y + x) * c * width); },
           [=](int64_t y, int64_t x, Lanes value) { store(to + (y * kSide<Form> + x) * matrix, value); });
     }
+  });
+}
+
+/// products = patches x filter at each point. The last tile also multiplies the unused rows that follow `count`.
+/// Prefetches their outputs from `y` on.
+template <class Form>
+[[gnu::flatten]] void multiply_by_filter(int64_t count, int64_t c, int64_t k, Points<Form> patches, const float* filter,
+                                         Points<Form> products, const float* y) {
+  Prefetcher<Form> outputs(y);
+  for (int64_t point = 0; point < kPoints<Form>; ++point, filter += matrix_stride(c, k))
+    for_each_tile_width(k / kChannels, [&](int64_t out, auto blocks) {
+      for (int64_t row = 0; row < count; row += kRows / blocks) {
+        outputs.template fetch_part<kRows>();
+        Tile<kRows / blocks, blocks> tile;
+        const float* right = filter + out * c * kChannels;
+        // Other layers have evicted the filter. The tiles take turns at prefetching the lines of its rows.
+        const std::uintptr_t ahead = 4096 + row / (kRows / blocks) % blocks * kAlignment;
+        for (int64_t in = 0; in < c / kChannels; ++in) {
+          const float* const left = patches.matrix(in, point) + row * kChannels;
+#pragma GCC unroll 1
+          for (int64_t i = 0; i < kChannels; ++i, right += blocks * kChannels) {
+            prefetch(right, ahead);
+            tile.template add_term<kChannels>(left + i, right, kChannels);
+          }
+        }
+        tile.write(products.matrix(out, point) + row * kChannels, products.block_step(), store<Lanes>);
+      }
+    });
+}
+
+/// A' products A for a strip of y [n,p,q,k].
+template <class Form>
+[[gnu::flatten]] void store_outputs(const Strip<Form>& strip, Points<Form> products, const float* bias, bool relu,
+                                    float* y) {
+  const int64_t k = strip.problem.k, pitch = strip.problem.q() * k, size = strip.problem.y_size(1);
+  strip.for_each([&](int64_t patch, int64_t sample, int64_t p, int64_t q) {
+    for (int64_t lane = 0; lane < k; lane += kLanes) {
+      float* to = y + sample * size + p * pitch + q * k + lane;
+      const Lanes shift = bias ? load<Lanes>(bias + lane) : Lanes{};
+      transform<kSide<Form>, Form::kOutputs, Form::outputs>(
+          products.reader(patch, lane), [=](int64_t i, int64_t j, Lanes value) {
+            value += shift;
+            store(to + i * pitch + j * k, relu ? (value <= 0.0f ? Lanes{} : value) : value);  // NaN propagates
+          });
+    }
+  });
 }
 
 template <class Form>
 void forward(const Problem& problem, int64_t n, const float* x, const float* filter, const float* bias, bool relu,
              float* y) {
-  const int64_t c = problem.c, k = problem.k, pitch = problem.q() * k;
-  Strips<Form> strips(problem, n);
-  const Problem product{1, strips.max_patches(), c, k, 1, 1};
-  float* const products =
-      ensure_size(scratch().products, kPoints<Form> * matrix_stride(strips.max_patches(), k) + kTile * k);
-  std::vector<int64_t> offsets;
-  for (int64_t i = 0; i < kTile; ++i) offsets.push_back(i * c);
-  strips.for_each(x, [&](const float* patches, int64_t count, auto offset) {
-    for (int64_t point = 0; point < kPoints<Form>; ++point)
-      for (int64_t first_k = 0; first_k < k; first_k += kBlock)
-        for (int64_t tile = 0; tile < count; tile += kTile) {
-          // The last block overlaps. A strip shorter than a block spills into the next matrix,
-          // which is overwritten later.
-          const int64_t first = std::max<int64_t>(0, std::min(tile, count - kTile));
-          forward_block(product, patches + point * matrix_stride(count, c) + first * c, offsets.data(), 0,
-                        filter + point * matrix_stride(c, k) + first_k * c, nullptr, false,
-                        products + point * matrix_stride(count, k) + first * k + first_k);
-        }
-    for (int64_t patch = 0; patch < count; ++patch)
-      for (int64_t lane = 0; lane < k; lane += kLanes) {
-        const float* from = products + patch * k + lane;
-        float* to = y + offset(patch) + lane;
-        const Lanes shift = bias ? load<Lanes>(bias + lane) : Lanes{};
-        transform<kSide<Form>, Form::kOutputs, Form::outputs>(
-            [=, step = matrix_stride(count, k)](int64_t i, int64_t j) {
-              return load<Lanes>(from + (i * kSide<Form> + j) * step);
-            },
-            [=](int64_t i, int64_t j, Lanes value) {
-              value += shift;
-              store(to + i * pitch + j * k, relu ? (value <= 0.0f ? Lanes{} : value) : value);  // NaN propagates
-            });
-      }
+  const int64_t c = problem.c, k = problem.k, count = count_patches<Form>(problem, n);
+  const int64_t patch_size = Form::kOutputs * Form::kOutputs * k;
+  // Short strips stay in the first-level cache. Long ones read a filter less often that exceeds the second.
+  const int64_t length = c * k > 64 * 64 ? 48 : round_up(16, kRows);
+  const Points<Form> patches(scratch().patches, c / kChannels, length),
+      products(scratch().products, k / kChannels, length);
+  for (int64_t first = 0; first < count; first += length) {
+    const Strip<Form> strip{problem, first, std::min(length, count - first)};
+    transform_patches(strip, x, patches);
+    multiply_by_filter(strip.count, c, k, patches, filter, products, y + first * patch_size);
+    store_outputs(strip, products, bias, relu, y);
+  }
+}
+
+/// A dy A' for a strip of dy [n,p,q,k].
+template <class Form>
+[[gnu::flatten]] void transform_output_gradient(const Strip<Form>& strip, const float* dy, Points<Form> slopes) {
+  const int64_t k = strip.problem.k, pitch = strip.problem.q() * k, size = strip.problem.y_size(1);
+  strip.for_each([&](int64_t patch, int64_t sample, int64_t p, int64_t q) {
+    for (int64_t lane = 0; lane < k; lane += kLanes) {
+      const float* from = dy + sample * size + p * pitch + q * k + lane;
+      const auto load_dy = [=](int64_t i, int64_t j) { return load<Lanes>(from + i * pitch + j * k); };
+      transform<Form::kOutputs, kSide<Form>, Form::output_gradient>(load_dy, slopes.writer(patch, lane));
+    }
   });
+}
+
+/// Adds slopes' x patches at each point to the sums from `block` on, or to zero if `is_first`.
+/// It takes block `out` of the slopes, and kBlocks blocks of the patches from `in` on.
+template <class Form, int kBlocks>
+[[gnu::flatten]] void add_products(int64_t count, Points<Form> slopes, int64_t out, Points<Form> patches, int64_t in,
+                                   Points<Form> sums, int64_t block, bool is_first, Prefetcher<Form>* inputs) {
+  constexpr int kHeight = kRows / kBlocks;
+  const auto add = [=](float* to, Lanes sum) { store(to, (is_first ? Lanes{} : load<Lanes>(to)) + sum); };
+  for (int64_t point = 0; point < kPoints<Form>; ++point)
+    unrolled<ceil_div(kChannels, kHeight)>([&](auto part) {
+      constexpr int kFirst = part * kHeight;
+      if (inputs && part < kBlocks) inputs->template fetch_part<Form::kPatches>();
+      Tile<std::min<int>(kHeight, kChannels - kFirst), kBlocks> tile;
+      const int64_t next = point + 1 < kPoints<Form> ? patches.step() : 0;
+      const float *left = slopes.matrix(out, point) + kFirst, *right = patches.matrix(in, point);
+      for (int64_t patch = 0; patch < count; ++patch, left += kChannels, right += kChannels) {
+        __builtin_prefetch(left + next);
+        __builtin_prefetch(right + next + part % kBlocks * patches.block_step());
+        tile.template add_term<1>(left, right, patches.block_step());
+      }
+      tile.write(sums.matrix(block, point) + kFirst * kChannels, sums.block_step(), add);
+    });
+}
+
+/// G' sums G for one block of the sums, into a block of a KRSC gradient with c channels.
+template <class Form>
+[[gnu::flatten]] void store_gradient_block(Points<Form> sums, int64_t block, int64_t c, float* gradient) {
+  constexpr int64_t r = Form::kTaps;
+  for (int64_t row = 0; row < kChannels; ++row)
+    for (int64_t lane = 0; lane < kChannels; lane += kLanes) {
+      const auto put = [to = gradient + row * r * r * c + lane, c](int64_t i, int64_t j, Lanes value) {
+        store(to + (r * i + j) * c, value);
+      };
+      transform<kSide<Form>, r, Form::gradient>(sums.reader(row, block * kChannels + lane), put);
+    }
 }
 
 template <class Form>
 void backward_filter(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias) {
-  constexpr int64_t r = Form::kTaps;
-  const int64_t c = problem.c, k = problem.k, pitch = problem.q() * k;
-  Strips<Form> strips(problem, n);
-  float* const output_gradient =
-      ensure_size(scratch().products, kPoints<Form> * matrix_stride(strips.max_patches(), k));
-  float* const sums =
-      ensure_size(scratch().sums, kPoints<Form> * matrix_stride(c, k));  // [kPoints][k / kBlock][c][kBlock]
-  std::fill_n(sums, kPoints<Form> * matrix_stride(c, k), 0.0f);
-  strips.for_each(x, [&](const float* patches, int64_t count, auto offset) {
-    for (int64_t patch = 0; patch < count; ++patch)
-      for (int64_t lane = 0; lane < k; lane += kLanes) {
-        const float* from = dy + offset(patch) + lane;
-        float* to = output_gradient + patch * k + lane;
-        transform<Form::kOutputs, kSide<Form>, Form::output_gradient>(
-            [=](int64_t i, int64_t j) { return load<Lanes>(from + i * pitch + j * k); },
-            [=, step = matrix_stride(count, k)](int64_t i, int64_t j, Lanes value) {
-              store(to + (i * kSide<Form> + j) * step, value);
-            });
-      }
-    const Problem product{1, count, c, k, 1, 1};
-    for (int64_t point = 0; point < kPoints<Form>; ++point)
-      for (int64_t first_k = 0; first_k < k; first_k += kBlock)
-        for (int64_t tile = 0; tile < c; tile += kTile) {
-          const int64_t first = std::min(tile, c - kTile);  // the last tile skips channels that are already summed
-          gradient_block(product, 1, patches + point * matrix_stride(count, c) + first, 0,
-                         output_gradient + point * matrix_stride(count, k) + first_k, tile - first,
-                         sums + point * matrix_stride(c, k) + first_k * c + first * kBlock);
-        }
-  });
-  AlignedVector<float> bias_gradient(static_cast<std::size_t>(k));
-  if (dbias) add_bias_gradient(n * problem.p() * problem.q(), k, dy, bias_gradient.data());
-  float* const gradient = ensure_size(scratch().gradient, problem.filter_size());  // [k / kBlock][r][r][c][kBlock]
-  for (int64_t first_k = 0; first_k < k; first_k += kBlock)
-    for (int64_t at = 0; at < c * kBlock; at += kLanes) {
-      const float* from = sums + first_k * c + at;
-      float* to = gradient + first_k * r * r * c + at;
-      transform<kSide<Form>, r, Form::gradient>(
-          [=, step = matrix_stride(c, k)](int64_t i, int64_t j) {
-            return load<Lanes>(from + (i * kSide<Form> + j) * step);
-          },
-          [=](int64_t i, int64_t j, Lanes value) { store(to + (r * i + j) * c * kBlock, value); });
-    }
-  store_sums(problem, kBlock, gradient, bias_gradient.data(), dfilter, dbias);
+  const int64_t c = problem.c, k = problem.k, ins = c / kChannels, outs = k / kChannels;
+  const int64_t count = count_patches<Form>(problem, n), patch_size = problem.x_size(n) / count;
+  // A strip has whole rows of patches. Its length decides the rounding.
+  const int64_t columns = problem.q() / Form::kOutputs;
+  const int64_t length = std::max<int64_t>(1, Form::kPatches / columns) * columns;
+  const Points<Form> patches(scratch().patches, ins, length), slopes(scratch().products, outs, length);
+  // With a single strip, each block of the gradient is finished at once, so all use the same memory.
+  const bool keeps_sums = count > length;
+  const Points<Form> sums(scratch().sums, keeps_sums ? outs * ins : 2, kChannels);
+  for (int64_t first = 0; first < count; first += length) {
+    const Strip<Form> strip{problem, first, std::min(length, count - first)};
+    const int64_t end = first + strip.count;
+    Prefetcher<Form> inputs(x + end * patch_size);
+    transform_patches(strip, x, patches);
+    transform_output_gradient(strip, dy, slopes);
+    for (int64_t out = 0; out < outs; ++out)
+      for_each_tile_width(ins, [&](int64_t in, auto blocks) {
+        const int64_t block = keeps_sums ? out * ins + in : 0;
+        add_products<Form, blocks>(strip.count, slopes, out, patches, in, sums, block, first == 0,
+                                   out == 0 && end < count ? &inputs : nullptr);
+        for (int i = 0; end == count && i < blocks; ++i)
+          store_gradient_block(sums, block + i, c, dfilter + (out * problem.r * problem.s * c + in + i) * kChannels);
+      });
+  }
+  if (!dbias) return;
+  std::fill_n(dbias, k, 0.0f);
+  add_bias_gradient(n * problem.p() * problem.q(), k, dy, dbias);
 }
 
 template <class Form>

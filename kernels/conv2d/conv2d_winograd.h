@@ -183,6 +183,11 @@ bool fits(const Problem& problem) {
   return true;
 }
 
+template <class Form>
+int64_t count_patches(const Problem& problem, int64_t n) {
+  return n * (problem.p() / Form::kOutputs) * (problem.q() / Form::kOutputs);
+}
+
 /// Transforms the rows, then the columns of a square.
 /// Reads get(i, j) for i, j < kFrom and calls put(i, j, vector) for i, j < kTo.
 template <int kFrom, int kTo, void (*kAlong)(const Lanes*, Lanes*), class Get, class Put>
@@ -218,5 +223,36 @@ inline float* ensure_size(AlignedVector<float>& values, int64_t size) {
   if (std::ssize(values) < size) values.resize(std::size_t(size));
   return values.data();
 }
+
+/// For each block of channels and each point, a matrix [rows][kChannels]. Padding rows fill its last tile of kRows.
+template <class Form, int64_t kChannels, int kRows>
+class BlockedMatrices {
+ public:
+  BlockedMatrices(AlignedVector<float>& buffer, int64_t blocks, int64_t rows)
+      : step_(matrix_stride(ceil_div(rows, int64_t{kRows}) * kRows, kChannels)),
+        values_(ensure_size(buffer, blocks * kPoints<Form> * step_)) {}
+  int64_t step() const { return step_; }  ///< floats from a matrix to the next
+  int64_t block_step() const { return kPoints<Form> * step_; }
+  float* matrix(int64_t block, int64_t point) const { return values_ + (block * kPoints<Form> + point) * step_; }
+
+  /// The arguments of transform() that read and write the points of one row, at a register of channels.
+  auto reader(int64_t row, int64_t channel) const {
+    return [from = at(row, channel), step = step_](int64_t i, int64_t j) {
+      return load<Lanes>(from + (i * kSide<Form> + j) * step);
+    };
+  }
+  auto writer(int64_t row, int64_t channel) const {
+    return [to = at(row, channel), step = step_](int64_t i, int64_t j, Lanes value) {
+      store(to + (i * kSide<Form> + j) * step, value);
+    };
+  }
+
+ private:
+  float* at(int64_t row, int64_t channel) const {
+    return matrix(channel / kChannels, 0) + row * kChannels + channel % kChannels;
+  }
+  int64_t step_;
+  float* values_;
+};
 
 }  // namespace skewbench::conv2d::winograd

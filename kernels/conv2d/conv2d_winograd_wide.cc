@@ -20,34 +20,8 @@ using namespace winograd;
 constexpr int64_t kChannels = 32;                 // channels per block; the width of every matrix in this file
 constexpr int kRows = lanes::kHasAvx512 ? 8 : 4;  // rows per register tile; divides kChannels
 
-/// For each block of channels and each point, a matrix [rows][kChannels]. Padding rows fill its last tile.
 template <class Form>
-class Matrices {
- public:
-  Matrices(AlignedVector<float>& buffer, int64_t blocks, int64_t rows)
-      : step_(matrix_stride(ceil_div(rows, int64_t{kRows}) * kRows, kChannels)),
-        values_(ensure_size(buffer, blocks * kPoints<Form> * step_)) {}
-  float* matrix(int64_t block, int64_t point) const { return values_ + (block * kPoints<Form> + point) * step_; }
-
-  /// The arguments of transform() that read and write the points of one row, at a register of channels.
-  auto reader(int64_t row, int64_t channel) const {
-    return [from = at(row, channel), step = step_](int64_t i, int64_t j) {
-      return load<Lanes>(from + (i * kSide<Form> + j) * step);
-    };
-  }
-  auto writer(int64_t row, int64_t channel) const {
-    return [to = at(row, channel), step = step_](int64_t i, int64_t j, Lanes value) {
-      store(to + (i * kSide<Form> + j) * step, value);
-    };
-  }
-
- private:
-  float* at(int64_t row, int64_t channel) const {
-    return matrix(channel / kChannels, 0) + row * kChannels + channel % kChannels;
-  }
-  int64_t step_;
-  float* values_;
-};
+using Matrices = BlockedMatrices<Form, kChannels, kRows>;
 
 /// product [rows][kChannels] = a b, or += if `accumulate`. b is [terms][kChannels].
 /// a is [rows][terms], or [terms][rows] if kTransposed.
@@ -72,11 +46,6 @@ template <bool kTransposed>
       }
       unrolled<2 * kRows>([&](auto at) { store(address(at), sum[at]); });
     }
-}
-
-template <class Form>
-int64_t count_patches(const Problem& problem, int64_t n) {
-  return n * (problem.p() / Form::kOutputs) * (problem.q() / Form::kOutputs);
 }
 
 /// Locates a patch's first output in y.
