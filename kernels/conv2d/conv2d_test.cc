@@ -142,6 +142,9 @@ const Case kCases[] = {
     {1, {8, 8, 48, 80, 3, 3, 1, 1}},
     {3, {12, 12, 48, 48, 3, 3, 1, 1}},
     {7, {12, 12, 80, 64, 3, 3, 1, 1}},
+    // input channels whose last block overlaps: AlexNet's second layer, and three blocks
+    {2, {16, 16, 24, 64, 5, 5, 1, 2}},
+    {3, {6, 6, 40, 16, 3, 3, 1, 1}},
     // a row of patches that is longer than a strip
     {1, {8, 108, 16, 16, 3, 3, 1, 1}},
     // the same edges with 32 channels, whose tiles are twice as wide with AVX-512
@@ -392,11 +395,12 @@ TEST(Conv2dHostUse, EarlierBatchSizesChangeNoBit) {
     }
 }
 
-TEST(Conv2dHostUse, WinogradTakesMultiplesOf16Channels) {
+TEST(Conv2dHostUse, WinogradTakes16Channels) {
   if (!lanes::kHasAvx2) GTEST_SKIP() << "needs AVX2";
   EXPECT_EQ(host_kernel_for({32, 32, 16, 16, 3, 3, 1, 1}), &winograd_4x4);
   EXPECT_EQ(host_kernel_for({8, 8, 16, 48, 5, 5, 1, 2}), &winograd_4x4_5x5);
-  EXPECT_NE(host_kernel_for({32, 32, 24, 16, 3, 3, 1, 1}), &winograd_4x4);
+  EXPECT_EQ(host_kernel_for({16, 16, 24, 64, 5, 5, 1, 2}), &winograd_4x4_5x5);
+  EXPECT_NE(host_kernel_for({32, 32, 16, 24, 3, 3, 1, 1}), &winograd_4x4);
 }
 
 TEST(Conv2dHostUse, PropagatesNan) {

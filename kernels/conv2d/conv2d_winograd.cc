@@ -35,6 +35,12 @@ constexpr int kRows = lanes::kHasAvx512 ? 16 : 6;
 template <class Form>
 using Points = BlockedMatrices<Form, kChannels, kRows>;
 
+int64_t count_blocks(int64_t channels) { return ceil_div(channels, kChannels); }
+/// The channel in a column of the matrices. If the channels do not fill whole blocks, the last one overlaps.
+int64_t channel_at(int64_t column, int64_t channels) {
+  return std::min(column / kChannels * kChannels, channels - kChannels) + column % kChannels;
+}
+
 /// kHeight rows x kBlocks blocks of a product, in registers. `step` is the distance between the blocks in memory.
 template <int kHeight, int kBlocks>
 class Tile {
@@ -116,8 +122,8 @@ template <class Form>
   const auto is_within = [](int64_t at, int64_t extent) { return uint64_t(at) < uint64_t(extent); };
   strip.for_each([&](int64_t patch, int64_t sample, int64_t p, int64_t q) {
     const int64_t top = p - problem.pad, left = q - problem.pad;
-    for (int64_t lane = 0; lane < c; lane += kLanes) {
-      const int64_t corner = (sample * problem.h + top) * pitch + left * c + lane;
+    for (int64_t lane = 0; lane < count_blocks(c) * kChannels; lane += kLanes) {
+      const int64_t corner = (sample * problem.h + top) * pitch + left * c + channel_at(lane, c);
       const auto input = [&](int64_t i, int64_t j) {
         const bool is_inside = is_within(top + i, problem.h) && is_within(left + j, problem.w);
         return is_inside ? load<Lanes>(x + (corner + i * pitch + j * c)) : Lanes{};
@@ -133,19 +139,22 @@ template <class Form>
 // With AVX-512, on an EPYC 9004, it trains that LeNet 1.8 times as fast.
 template <class Form>
 bool supports(const Problem& problem) {
-  return lanes::kHasAvx2 && fits<Form>(problem) && problem.c % kChannels == 0 && problem.k % kChannels == 0;
+  return lanes::kHasAvx2 && fits<Form>(problem) && problem.c >= kChannels && problem.c % 8 == 0 &&
+         problem.k % kChannels == 0;
 }
 
 /// [kPoints][tile of k][c][tile's width]
 template <class Form>
 void pack_filter(const Problem& problem, const float* filter, AlignedVector<float>& points) {
   constexpr int64_t r = Form::kTaps;
-  const int64_t c = problem.c, row_size = r * r * c, matrix = matrix_stride(c, problem.k);
+  const int64_t c = problem.c, row_size = r * r * c, k = problem.k,
+                matrix = matrix_stride(c, count_blocks(k) * kChannels);
   points.resize(std::size_t(kPoints<Form> * matrix));
-  for_each_tile_width(problem.k / kChannels, [&](int64_t out, int64_t blocks) {
+  for_each_tile_width(count_blocks(k), [&](int64_t out, int64_t blocks) {
     const int64_t first = out * kChannels, width = blocks * kChannels;
     float* const taps = ensure_size(scratch().gradient, row_size * width);  // [r][r][c][width]
-    transpose(width, row_size, filter + first * row_size, row_size, taps, width);
+    for (int64_t column = 0; column < width; column += kChannels)
+      transpose(kChannels, row_size, filter + channel_at(first + column, k) * row_size, row_size, taps + column, width);
     for (int64_t at = 0; at < c * width; at += kLanes) {
       const float* from = taps + at;
       float* to = points.data() + first * c + at;
@@ -161,19 +170,20 @@ void pack_filter(const Problem& problem, const float* filter, AlignedVector<floa
 template <class Form>
 [[gnu::flatten]] void multiply_by_filter(int64_t count, int64_t c, int64_t k, Points<Form> patches, const float* filter,
                                          Points<Form> products, const float* y) {
+  const int64_t ins = count_blocks(c), outs = count_blocks(k), overlap = ins * kChannels - c;
   Prefetcher<Form> outputs(y);
-  for (int64_t point = 0; point < kPoints<Form>; ++point, filter += matrix_stride(c, k))
-    for_each_tile_width(k / kChannels, [&](int64_t out, auto blocks) {
+  for (int64_t point = 0; point < kPoints<Form>; ++point, filter += matrix_stride(c, outs * kChannels))
+    for_each_tile_width(outs, [&](int64_t out, auto blocks) {
       for (int64_t row = 0; row < count; row += kRows / blocks) {
         outputs.template fetch_part<kRows>();
         Tile<kRows / blocks, blocks> tile;
         const float* right = filter + out * c * kChannels;
         // Other layers have evicted the filter. The tiles take turns at prefetching the lines of its rows.
         const std::uintptr_t ahead = 4096 + row / (kRows / blocks) % blocks * kAlignment;
-        for (int64_t in = 0; in < c / kChannels; ++in) {
+        for (int64_t in = 0; in < ins; ++in) {
           const float* const left = patches.matrix(in, point) + row * kChannels;
 #pragma GCC unroll 1
-          for (int64_t i = 0; i < kChannels; ++i, right += blocks * kChannels) {
+          for (int64_t i = in + 1 < ins ? 0 : overlap; i < kChannels; ++i, right += blocks * kChannels) {
             prefetch(right, ahead);
             tile.template add_term<kChannels>(left + i, right, kChannels);
           }
@@ -189,9 +199,9 @@ template <class Form>
                                     float* y) {
   const int64_t k = strip.problem.k, pitch = strip.problem.q() * k, size = strip.problem.y_size(1);
   strip.for_each([&](int64_t patch, int64_t sample, int64_t p, int64_t q) {
-    for (int64_t lane = 0; lane < k; lane += kLanes) {
-      float* to = y + sample * size + p * pitch + q * k + lane;
-      const Lanes shift = bias ? load<Lanes>(bias + lane) : Lanes{};
+    for (int64_t lane = 0; lane < count_blocks(k) * kChannels; lane += kLanes) {
+      float* to = y + sample * size + p * pitch + q * k + channel_at(lane, k);
+      const Lanes shift = bias ? load<Lanes>(bias + channel_at(lane, k)) : Lanes{};
       transform<kSide<Form>, Form::kOutputs, Form::outputs>(
           products.reader(patch, lane), [=](int64_t i, int64_t j, Lanes value) {
             value += shift;
@@ -208,8 +218,8 @@ void forward(const Problem& problem, int64_t n, const float* x, const float* fil
   const int64_t patch_size = Form::kOutputs * Form::kOutputs * k;
   // Short strips stay in the first-level cache. Long ones read a filter less often that exceeds the second.
   const int64_t length = c * k > 64 * 64 ? 48 : round_up(16, kRows);
-  const Points<Form> patches(scratch().patches, c / kChannels, length),
-      products(scratch().products, k / kChannels, length);
+  const Points<Form> patches(scratch().patches, count_blocks(c), length),
+      products(scratch().products, count_blocks(k), length);
   for (int64_t first = 0; first < count; first += length) {
     const Strip<Form> strip{problem, first, std::min(length, count - first)};
     transform_patches(strip, x, patches);
@@ -269,7 +279,7 @@ template <class Form>
 
 template <class Form>
 void backward_filter(const Problem& problem, int64_t n, const float* x, const float* dy, float* dfilter, float* dbias) {
-  const int64_t c = problem.c, k = problem.k, ins = c / kChannels, outs = k / kChannels;
+  const int64_t c = problem.c, k = problem.k, ins = count_blocks(c), outs = k / kChannels;
   const int64_t count = count_patches<Form>(problem, n), patch_size = problem.x_size(n) / count;
   // A strip has whole rows of patches. Its length decides the rounding.
   const int64_t columns = problem.q() / Form::kOutputs;
@@ -290,7 +300,9 @@ void backward_filter(const Problem& problem, int64_t n, const float* x, const fl
         add_products<Form, blocks>(strip.count, slopes, out, patches, in, sums, block, first == 0,
                                    out == 0 && end < count ? &inputs : nullptr);
         for (int i = 0; end == count && i < blocks; ++i)
-          store_gradient_block(sums, block + i, c, dfilter + (out * problem.r * problem.s * c + in + i) * kChannels);
+          store_gradient_block(
+              sums, block + i, c,
+              dfilter + out * kChannels * problem.r * problem.s * c + channel_at((in + i) * kChannels, c));
       });
   }
   if (!dbias) return;

@@ -21,6 +21,15 @@ void check(const Problem& problem, int64_t n) {
   REQUIRE(n > 0, "pooling: batch size {} must be positive", n);
 }
 
+/// Like lanes::for_each_block(), but eight remaining channels are one block, as in AlexNet's 24 with AVX-512.
+template <class Visit>
+SKEWBENCH_INLINE void for_each_block(int64_t c, Visit visit) {
+  const int64_t first = lanes::kWidth == 16 && c % 16 >= 8 ? 8 : 0;
+  if constexpr (lanes::kWidth == 16)
+    if (first > 0) visit(0, std::integral_constant<int, 8>());
+  lanes::for_each_block(c - first, [&](int64_t at, auto width) { visit(first + at, width); });
+}
+
 /// The taps [begin, end) of a window that are inside the image, along one axis. Never empty.
 struct Taps {
   int64_t start;  ///< image coordinate of tap 0, negative in the padding
@@ -184,7 +193,7 @@ void run_host(const Forward& a) {
     for (const Taps& row : rows)
       for (const Taps& column : columns) {
         auto one_window = [&]<int kWindow>(std::integral_constant<int, kWindow>) {
-          lanes::for_each_block(c, [&](int64_t first, auto width) {
+          for_each_block(c, [&](int64_t first, auto width) {
             if (problem.kind == Kind::max)
               max_of_window<kWindow, width>(problem, x + first, row, column, y + first,
                                             workspace ? workspace + first : nullptr);
@@ -242,7 +251,7 @@ void run_host(const Backward& a) {
     for (std::size_t pixel = 0; pixel + 1 < begin.size(); ++pixel, dx += c) {
       const std::span<const Contribution> contributions(all_contributions.data() + begin[pixel],
                                                         begin[pixel + 1] - begin[pixel]);
-      lanes::for_each_block(c, [&](int64_t first, auto width) {
+      for_each_block(c, [&](int64_t first, auto width) {
         using Float = lanes::Float<width>;
         using Int = lanes::Int<width>;
         Float sum{};
