@@ -1,7 +1,7 @@
 // EvoNorm on the CPU. Processes blocks of 16 channels over all pixels of a sample, with four pixels in flight.
 // Each lane is one channel, so sums over pixels need no shuffles. Channels are combined into groups in double,
 // once per pass. Leftover channels run through the same code one at a time.
-// Backward recomputes the sigmoid in both of its passes.
+// Backward computes the sigmoid once: its first pass leaves dy s'(x) in dx.
 #include <algorithm>
 #include <vector>
 
@@ -18,26 +18,23 @@ using lanes::store;
 template <int N>
 using Float = lanes::Float<N>;
 
-// e^x with x clamped to [-87, 88]. NaN propagates. Uses range reduction with a two-part ln 2 and a degree-7 series on
-// |r| <= ln(2) / 2, whose remainder is below 1/20 ulp.
+// e^x with x clamped to [-87, 88]. NaN propagates. Uses range reduction with a two-part ln 2, and a polynomial of
+// degree 5 on |r| <= ln(2) / 2 with a relative error below 1e-7.
 template <int N>
 SKEWBENCH_INLINE Float<N> exponential(Float<N> x) {
   const auto all = [](float value) __attribute__((always_inline)) { return broadcast<Float<N>>(value); };
-  x = x > all(88) ? all(88) : x;
-  x = x < all(-87) ? all(-87) : x;
-  constexpr float kMagic = 12582912;  // 1.5 * 2^23: adding it leaves the rounded integer in the low bits
-  const Float<N> shifted = x * all(1.44269504f) + all(kMagic), power_of_two = shifted - all(kMagic);
+  x = lanes::lanewise_max(all(-87), lanes::lanewise_min(all(88), x));
+  // Adding 1.5 * 2^23 leaves the rounded integer in the low bits, and 127 is the exponent's bias.
+  constexpr float kMagic = 12582912 + 127;
+  const Float<N> shifted = lanes::fma(x, all(1.44269504f), all(kMagic)), power_of_two = shifted - all(kMagic);
   Float<N> r = lanes::fma(power_of_two, all(-0.693359375f), x);
   r = lanes::fma(power_of_two, all(2.12194440e-4f), r);
-  Float<N> sum = lanes::fma(all(1.0f / 5040), r, all(1.0f / 720));
-  sum = lanes::fma(sum, r, all(1.0f / 120));
-  sum = lanes::fma(sum, r, all(1.0f / 24));
-  sum = lanes::fma(sum, r, all(1.0f / 6));
-  sum = lanes::fma(sum, r, all(0.5f));
+  Float<N> sum = lanes::fma(all(0.00829028897f), r, all(0.0418981202f));
+  sum = lanes::fma(sum, r, all(0.166676372f));
+  sum = lanes::fma(sum, r, all(0.499991477f));
+  sum = lanes::fma(sum, r, all(0.999999702f));
   sum = lanes::fma(sum, r, all(1.0f));
-  sum = lanes::fma(sum, r, all(1.0f));
-  const lanes::Int<N> exponent = (reinterpret_cast<lanes::Int<N>>(shifted) << 23) + (127 << 23);
-  return sum * reinterpret_cast<Float<N>>(exponent);
+  return sum * reinterpret_cast<Float<N>>(reinterpret_cast<lanes::Int<N>>(shifted) << 23);
 }
 
 template <int N>
@@ -60,22 +57,25 @@ SKEWBENCH_INLINE void sum_pixels(int64_t pixels, const Term& term, Float<N>* tot
 // Intermediate results between a sample's passes: per channel, and per group in double.
 struct Scratch {
   explicit Scratch(const Problem& problem)
-      : k(problem.c / problem.groups), sums(static_cast<std::size_t>(2 * problem.c)),
-        centre(static_cast<std::size_t>(problem.c)), scale(centre.size()), slope(centre.size()),
-        groups(static_cast<std::size_t>(2 * problem.groups)) {}
+      : sums(static_cast<std::size_t>(2 * problem.c)), centre(static_cast<std::size_t>(problem.c)),
+        scale(centre.size()), slope(centre.size()), groups(static_cast<std::size_t>(2 * problem.groups)) {
+    for (int64_t g = 0; g < problem.groups; ++g)
+      group_by_channel.insert(group_by_channel.end(), problem.c / problem.groups, g);
+  }
+  int64_t group_of(int64_t c) const { return group_by_channel[static_cast<std::size_t>(c)]; }
 
   // Clears the group sums, then calls value(channel, the two sums of its group) for every channel.
   template <class Value>
   void reduce_to_groups(const Problem& problem, Value value) {
     std::fill(groups.begin(), groups.end(), 0.0);
-    for (int64_t c = 0; c < problem.c; ++c) value(c, &groups[static_cast<std::size_t>(2 * (c / k))]);
+    for (int64_t c = 0; c < problem.c; ++c) value(c, &groups[static_cast<std::size_t>(2 * group_of(c))]);
   }
   float* channel_pointer(AlignedVector<float>& per_channel, int64_t c) { return per_channel.data() + c; }
   double group(int64_t g, int term) const { return groups[static_cast<std::size_t>(2 * g + term)]; }
 
-  int64_t k;
   AlignedVector<float> sums, centre, scale, slope;  // `sums` is stored term by term
   std::vector<double> groups;
+  std::vector<int64_t> group_by_channel;  // divisions would take as long as the passes over a small image
 };
 
 // Sums kTerms terms per channel over a sample's pixels into scratch.sums.
@@ -106,7 +106,7 @@ void statistics(const Problem& problem, Scratch& scratch, const float* x, float*
   });
   scratch.reduce_to_groups(problem, add_sums);
   for (int64_t g = 0; g < problem.groups; ++g) mean[g] = static_cast<float>(scratch.group(g, 0) / size);
-  for (int64_t c = 0; c < problem.c; ++c) *scratch.channel_pointer(scratch.centre, c) = mean[c / scratch.k];
+  for (int64_t c = 0; c < problem.c; ++c) *scratch.channel_pointer(scratch.centre, c) = mean[scratch.group_of(c)];
 
   sum_channels<2>(problem, scratch,
                   [&, x](auto width, int64_t at, auto* sums, int64_t first) __attribute__((always_inline)) {
@@ -124,12 +124,12 @@ void statistics(const Problem& problem, Scratch& scratch, const float* x, float*
   }
 }
 
-// Calls body(width, at, first) for every pixel and channel block of a sample.
+// Calls body(at) with the offset of channel `first` in every pixel of a sample.
 template <class Body>
-void for_pixels(const Problem& problem, const Body& body) {
-  lanes::for_each_block(problem.c, [&](int64_t first, auto width) {
-    for (int64_t p = 0; p < problem.pixels; ++p) body(width, p * problem.c + first, first);
-  });
+SKEWBENCH_INLINE void for_pixels(const Problem& problem, int64_t first, Body body) {
+  const int64_t c = problem.c, end = problem.pixels * c;
+#pragma GCC unroll 2
+  for (int64_t at = first; at < end; at += c) body(at);
 }
 
 }  // namespace
@@ -147,10 +147,14 @@ void run_host(const Forward& a) {
                mean += problem.groups, rstd += problem.groups) {
     statistics(problem, scratch, x, mean, rstd);
     for (int64_t c = 0; c < problem.c; ++c)
-      *scratch.channel_pointer(scratch.scale, c) = a.gamma[c] * rstd[c / scratch.k];
-    for_pixels(problem, [&](auto width, int64_t at, int64_t first) __attribute__((always_inline)) {
-      const auto value = load<Float<width>>(x + at), scale = load<Float<width>>(scratch.scale.data() + first);
-      store(y + at, lanes::fma(value * sigmoid<width>(value), scale, load<Float<width>>(beta + first)));
+      *scratch.channel_pointer(scratch.scale, c) = a.gamma[c] * rstd[scratch.group_of(c)];
+    lanes::for_each_block(problem.c, [&](int64_t first, auto width) {
+      using Block = Float<width>;
+      const Block scale = load<Block>(scratch.scale.data() + first), shift = load<Block>(beta + first);
+      for_pixels(problem, first, [=](int64_t at) {
+        const Block value = load<Block>(x + at);
+        store(y + at, lanes::fma(value * sigmoid<sizeof(Block) / sizeof(float)>(value), scale, shift));
+      });
     });
   }
 }
@@ -174,33 +178,35 @@ void run_host(const Backward& a) {
        ++i, x += sample, dy += sample, dx += sample, mean += problem.groups, rstd += problem.groups) {
     // Sum dy and dy * s over the pixels.
     sum_channels<2>(problem, scratch,
-                    [x, dy](auto width, int64_t at, auto* sums, int64_t) __attribute__((always_inline)) {
+                    [x, dy, dx](auto width, int64_t at, auto* sums, int64_t) __attribute__((always_inline)) {
                       const auto value = load<Float<width>>(x + at), gradient = load<Float<width>>(dy + at);
+                      const auto sigma = sigmoid<width>(value), s = value * sigma;
                       sums[0] += gradient;
-                      sums[1] += gradient * (value * sigmoid<width>(value));
+                      sums[1] = lanes::fma(gradient, s, sums[1]);
+                      store(dx + at, gradient * lanes::fma(s, 1.0f - sigma, sigma));
                     });
     scratch.reduce_to_groups(problem, [&](int64_t c, double* group) {
       const float dbeta_c = scratch.sums[static_cast<std::size_t>(c)],
                   sum = scratch.sums[static_cast<std::size_t>(problem.c + c)];
       group[0] += static_cast<double>(a.gamma[c]) * sum;
       if (!a.dgamma) return;
-      a.dgamma[c] += sum * rstd[c / scratch.k];
+      a.dgamma[c] += sum * rstd[scratch.group_of(c)];
       a.dbeta[c] += dbeta_c;
     });
     for (int64_t c = 0; c < problem.c; ++c) {
-      const double r = rstd[c / scratch.k];
-      *scratch.channel_pointer(scratch.centre, c) = mean[c / scratch.k];
+      const double r = rstd[scratch.group_of(c)];
+      *scratch.channel_pointer(scratch.centre, c) = mean[scratch.group_of(c)];
       *scratch.channel_pointer(scratch.scale, c) = static_cast<float>(a.gamma[c] * r);
       *scratch.channel_pointer(scratch.slope, c) =
-          static_cast<float>(r * r * r / (size - 1) * scratch.group(c / scratch.k, 0));
+          static_cast<float>(r * r * r / (size - 1) * scratch.group(scratch.group_of(c), 0));
     }
-    for_pixels(problem, [&](auto width, int64_t at, int64_t first) __attribute__((always_inline)) {
+    lanes::for_each_block(problem.c, [&](int64_t first, auto width) {
       using Block = Float<width>;
-      const Block value = load<Block>(x + at), one = broadcast<Block>(1.0f), sigma = sigmoid<width>(value);
-      const Block ds = sigma * lanes::fma(value, one - sigma, one);
-      const Block centred = value - load<Block>(scratch.centre.data() + first);
-      store(dx + at, lanes::fma(load<Block>(dy + at) * load<Block>(scratch.scale.data() + first), ds,
-                                -(centred * load<Block>(scratch.slope.data() + first))));
+      const Block centre = load<Block>(scratch.centre.data() + first),
+                  scale = load<Block>(scratch.scale.data() + first), slope = load<Block>(scratch.slope.data() + first);
+      for_pixels(problem, first, [=](int64_t at) {
+        store(dx + at, lanes::fma(load<Block>(dx + at), scale, (centre - load<Block>(x + at)) * slope));
+      });
     });
   }
 }
