@@ -21,17 +21,16 @@
 
 #include "base/error.h"
 #include "bench/train/step/task.h"
-#include "kernels/base/aligned.h"
 #include "partitions/datasets/dataset.h"
 
 namespace skewbench::train {
 
 /// Owns the samples of one or more messages.
 struct Samples {
-  AlignedVector<std::byte> values{};  ///< [count, bytes of a sample]
-  std::vector<int32_t> labels{};      ///< [count]
-  std::vector<float> weights{};       ///< [count], or empty: all 1
-  std::vector<int64_t> numbers{};     ///< [count] indices into the training set, or empty if unknown
+  std::vector<std::byte> values{};  ///< [count, bytes of a sample]
+  std::vector<int32_t> labels{};    ///< [count]
+  std::vector<float> weights{};     ///< [count], or empty: all 1
+  std::vector<int64_t> numbers{};   ///< [count] indices into the training set, or empty if unknown
 
   /// The batch is valid until another sample is added.
   Batch batch() const {
@@ -76,62 +75,133 @@ class SampleMessages {
     REQUIRE(!batch.changes,
             "cannot send {} samples before the device has augmented them: --augment requires --device host here",
             batch.count);
-    std::vector<std::byte> message;
-    message.reserve(static_cast<std::size_t>(bytes(batch.count)) + 8);
-    uint64_t pending_bits = 0;  // bits that do not fill a byte yet
-    int count = 0;
-    const auto put = [&](uint64_t value, int bits) {
-      pending_bits |= value << count;
-      for (count += bits; count >= 8; count -= 8, pending_bits >>= 8)
-        message.push_back(static_cast<std::byte>(pending_bits));
-    };
+    // The index of a cached sample can be longer than a very small sample.
+    std::vector<std::byte> message(static_cast<std::size_t>(bytes(batch.count) + batch.count * number_bits_ / 8 + 9));
+    BitWriter writer(message.data());
     for (int64_t i = 0; i < batch.count; ++i) {
-      if (has_weights_) put(std::bit_cast<uint32_t>(batch.weights ? batch.weights[i] : 1.0f), 32);
+      if (has_weights_) writer.put(std::bit_cast<uint32_t>(batch.weights ? batch.weights[i] : 1.0f), 32);
       if (cache_) {
         const int64_t number = batch.numbers[i];
         int32_t& word = sent[static_cast<std::size_t>(number / 32)];
         const bool is_known = word >> number % 32 & 1;
         word |= static_cast<int32_t>(1u << number % 32);
-        put(is_known, 1);
-        if (is_known) put(static_cast<uint64_t>(number), number_bits_);
+        writer.put(is_known, 1);
+        if (is_known) writer.put(static_cast<uint64_t>(number), number_bits_);
         if (is_known) continue;
       }
-      put(static_cast<uint64_t>(batch.labels[i]), label_bits_);
-      for (const std::byte v : std::span(batch.samples + i * shape_.bytes(), static_cast<std::size_t>(shape_.bytes())))
-        put(level_[static_cast<std::size_t>(v)], bits_);
+      writer.put(static_cast<uint64_t>(batch.labels[i]), label_bits_);
+      put_values(batch.samples + i * shape_.bytes(), writer);
     }
-    if (count > 0) message.push_back(static_cast<std::byte>(pending_bits));
+    message.resize(writer.bytes());
     return message;
   }
 
   /// Appends a message's samples to `out`.
   void decode(std::span<const std::byte> message, Samples& out) const {
-    uint64_t pending_bits = 0;
-    int count = 0;
-    const std::byte* next = message.data();
-    const auto take = [&](int bits) {
-      for (; count < bits; count += 8) pending_bits |= static_cast<uint64_t>(*next++) << count;
-      const uint64_t value = pending_bits & ((uint64_t{1} << bits) - 1);
-      pending_bits >>= bits;
-      count -= bits;
-      return value;
-    };
+    BitReader reader(message);
     const int64_t shortest = cache_ ? (has_weights_ ? 33 : 1) + number_bits_ : bits_per_sample();
-    while (8 * (message.data() + message.size() - next) + count >= shortest) {
-      if (has_weights_) out.weights.push_back(std::bit_cast<float>(static_cast<uint32_t>(take(32))));
-      if (cache_ && take(1)) {
-        const auto number = static_cast<int64_t>(take(number_bits_));
+    const auto size = static_cast<std::size_t>(shape_.bytes());
+    while (reader.bits_left() >= shortest) {
+      if (has_weights_) out.weights.push_back(std::bit_cast<float>(static_cast<uint32_t>(reader.take(32))));
+      out.values.resize(out.values.size() + size);
+      std::byte* const values = out.values.data() + out.values.size() - size;
+      if (cache_ && reader.take(1)) {
+        const auto number = static_cast<int64_t>(reader.take(number_bits_));
         out.labels.push_back(cache_->labels[static_cast<std::size_t>(number)]);
-        for (const std::byte v : std::span(cache_->sample(number, shape_), static_cast<std::size_t>(shape_.bytes())))
-          out.values.push_back(value_[level_[static_cast<std::size_t>(v)]]);
+        std::transform(cache_->sample(number, shape_), cache_->sample(number, shape_) + size, values,
+                       [this](std::byte v) { return value_[level_[static_cast<std::size_t>(v)]]; });
         continue;
       }
-      out.labels.push_back(static_cast<int32_t>(take(label_bits_)));
-      for (int64_t e = 0; e < shape_.bytes(); ++e) out.values.push_back(value_[take(bits_)]);
+      out.labels.push_back(static_cast<int32_t>(reader.take(label_bits_)));
+      take_values(reader, values);
     }
   }
 
  private:
+  static_assert(std::endian::native == std::endian::little);
+  static constexpr int kGroup = 7;  // values converted at a time; at any bit offset, they lie within 8 bytes
+
+  /// Appends fields of up to 56 bits. Needs 8 bytes of room after the last one.
+  class BitWriter {
+   public:
+    explicit BitWriter(std::byte* begin) : begin_(begin), next_(begin) {}
+    [[gnu::always_inline]] void put(uint64_t value, int bits) {
+      pending_ |= value << count_;
+      std::memcpy(next_, &pending_, 8);
+      count_ += bits;
+      next_ += count_ / 8;
+      pending_ >>= count_ / 8 * 8;
+      count_ %= 8;
+    }
+    std::size_t bytes() const { return static_cast<std::size_t>(next_ - begin_) + (count_ > 0); }
+
+   private:
+    std::byte *begin_, *next_;
+    uint64_t pending_ = 0;  // bits that do not fill a byte yet
+    unsigned count_ = 0;
+  };
+
+  /// Reads fields of up to 56 bits. After the end of the message it reads zeros.
+  class BitReader {
+   public:
+    explicit BitReader(std::span<const std::byte> message) : message_(message) {}
+    [[gnu::always_inline]] uint64_t take(int bits) {
+      uint64_t word = 0;
+      const std::size_t byte = position_ / 8;
+      if (byte + 8 <= message_.size())
+        std::memcpy(&word, message_.data() + byte, 8);
+      else
+        for (std::size_t i = byte; i < message_.size(); ++i)
+          word |= static_cast<uint64_t>(message_[i]) << 8 * (i - byte);
+      word >>= position_ % 8;
+      position_ += static_cast<std::size_t>(bits);
+      return word & ((uint64_t{1} << bits) - 1);
+    }
+    int64_t bits_left() const { return 8 * std::ssize(message_) - static_cast<int64_t>(position_); }
+
+   private:
+    std::span<const std::byte> message_;
+    std::size_t position_ = 0;
+  };
+
+  // These two work on a local copy of the stream, which stays in registers: stored bytes could alias the original.
+  void put_values(const std::byte* values, BitWriter& stream) const {
+    BitWriter writer = stream;
+    const int bits = bits_;
+    const std::byte* const end = values + shape_.bytes();
+    for (; end - values > kGroup; values += kGroup) {
+      uint64_t group = 0;
+      if (bits == 8) {
+        std::memcpy(&group, values, 8);
+        group = group << 8 >> 8;
+      } else {
+#pragma GCC unroll 7
+        for (int i = kGroup - 1; i >= 0; --i) group = group << bits | level_[static_cast<std::size_t>(values[i])];
+      }
+      writer.put(group, kGroup * bits);
+    }
+    for (; values < end; ++values) writer.put(level_[static_cast<std::size_t>(*values)], bits);
+    stream = writer;
+  }
+
+  void take_values(BitReader& stream, std::byte* values) const {
+    BitReader reader = stream;
+    const int bits = bits_;
+    const uint64_t mask = (uint64_t{1} << bits) - 1;
+    std::byte* const end = values + shape_.bytes();
+    for (; end - values > kGroup; values += kGroup) {
+      uint64_t group = reader.take(kGroup * bits);
+      if (bits == 8) {
+        std::memcpy(values, &group, 8);  // the next value overwrites the eighth byte
+      } else {
+#pragma GCC unroll 7
+        for (int i = 0; i < kGroup; ++i, group >>= bits) values[i] = value_[group & mask];
+      }
+    }
+    for (; values < end; ++values) *values = value_[reader.take(bits)];
+    stream = reader;
+  }
+
   int64_t bits_per_sample() const {
     return (has_weights_ ? 32 : 0) + (cache_ ? 1 : 0) + label_bits_ + shape_.bytes() * bits_;
   }

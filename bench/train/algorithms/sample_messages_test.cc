@@ -43,6 +43,26 @@ TEST(SampleMessages, EachValueMovesToTheNearestLevelAndTheEndsStay) {
   }
 }
 
+TEST(SampleMessages, FieldsFollowEachOtherLeastSignificantBitFirst) {
+  const EveryByte sent;
+  for (int bits = 1; bits <= 8; ++bits)
+    for (const int64_t size : {7, 8, 14, 15, 90}) {
+      std::vector<std::byte> want;
+      std::size_t position = 0;
+      const auto append = [&](int value, int length) {
+        for (int bit = 0; bit < length; ++bit, ++position) {
+          if (position % 8 == 0) want.emplace_back();
+          want.back() |= static_cast<std::byte>((value >> bit & 1) << position % 8);
+        }
+      };
+      for (int64_t k = 0; k < 3 * size; ++k) {
+        if (k % size == 0) append(sent.labels[static_cast<std::size_t>(k / size)], 5);
+        append(static_cast<int>(std::lround(static_cast<double>(k % 256) * (std::exp2(bits) - 1) / 255)), bits);
+      }
+      EXPECT_EQ(SampleMessages({u8, {size}}, 20, bits).encode(sent.batch()), want) << size << " x " << bits << " bits";
+    }
+}
+
 TEST(SampleMessages, WeightsAreExactAndMessagesConcatenate) {
   const EveryByte sent;
   const SampleMessages messages({u8, {90}}, 11, 8, /*has_weights=*/true);

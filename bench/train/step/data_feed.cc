@@ -38,7 +38,7 @@ const Batch& DataFeed::draw(int worker, int64_t count) {
   return feed.batch;
 }
 
-void DataFeed::augment(int worker, int64_t step, AlignedVector<std::byte>& samples) {
+void DataFeed::augment(int worker, int64_t step, std::vector<std::byte>& samples) {
   indices_.resize(samples.size() / static_cast<std::size_t>(dataset_.train_shape().bytes()));
   std::iota(indices_.begin(), indices_.end(), int64_t{0});
   passes_.assign(indices_.size(), step);
@@ -104,7 +104,7 @@ int64_t DataFeed::samples_drawn(int worker) const {
 }
 
 std::vector<augment::Change> DataFeed::change(int worker, const partitions::Augmentation& augmentation,
-                                              bool is_left_to_task, AlignedVector<std::byte>& samples) {
+                                              bool is_left_to_task, std::vector<std::byte>& samples) {
   std::vector<augment::Change> changes;
   if (!augmentation.any() && dataset_.larger.empty()) return changes;
   const auto number = [](int64_t value) { return static_cast<int32_t>(value); };

@@ -33,7 +33,7 @@ class DataFeed {
   const Batch& draw_originals(int worker, int64_t count);
   /// Augments and crops such samples in place. `worker`, which may be remote, and `step` choose the random numbers.
   /// They also depend on a sample's index in `samples`.
-  void augment(int worker, int64_t step, AlignedVector<std::byte>& samples);
+  void augment(int worker, int64_t step, std::vector<std::byte>& samples);
 
   /// Enables streaming: draw() then waits for samples in simulated time. The rates and clock must outlive the feed.
   void enable_streaming(const SpreadValues& rates, exchange::SimulatedClock& clock) {
@@ -55,7 +55,7 @@ class DataFeed {
 
  private:
   struct Copies {
-    AlignedVector<std::byte> samples;
+    std::vector<std::byte> samples;
     std::vector<int32_t> labels;
     std::vector<int64_t> numbers;
   };
@@ -67,7 +67,7 @@ class DataFeed {
   void copy_samples(int worker, Copies& to);  ///< gathers indices_ and applies the worker's feature skew
   /// Draws the augmentation for indices_ and passes_. Returns it if `is_left_to_task`, and applies it otherwise.
   std::vector<augment::Change> change(int worker, const partitions::Augmentation& augmentation, bool is_left_to_task,
-                                      AlignedVector<std::byte>& samples);
+                                      std::vector<std::byte>& samples);
 
   const partitions::Dataset& dataset_;
   StateTable& state_;
@@ -80,7 +80,7 @@ class DataFeed {
   std::optional<Streams> streams_;
   std::vector<Feed> feeds_;
   std::vector<int64_t> shard_sizes_, indices_, passes_;
-  AlignedVector<std::byte> resized_;
+  std::vector<std::byte> resized_;
   Copies indexed_;  // for batch_of()
   Batch indexed_batch_;
 };
