@@ -36,7 +36,8 @@ struct QgDsgdmN : Algorithm {
     gossip.average([&](int i) { take(i); }, {{half, averaged}});
     ctx.for_each_worker([&](int i) {
       if (ctx.is_absent(i)) return;
-      if (ctx.lr() > 0) follow(i);
+      if (ctx.lr() > 0 && !is_adam) return follow_and_move(i);
+      if (ctx.lr() > 0) follow_with_adam(i);
       ctx.copy(averaged(i), ctx.x(i));
     });
   }
@@ -48,12 +49,21 @@ struct QgDsgdmN : Algorithm {
     ctx.train_and_step(i, adam, half(i), {local.momentum(i), has_local_first}, {local.second_moment(i), false});
   }
 
-  /// Updates the moments from the change of the model, x_i - y_i. Overwrites x_i.
-  void follow(int i) {
+  /// Updates the momentum from the change of the model, x_i - y_i, and sets x_i = y_i, in one pass over memory.
+  void follow_and_move(int i) {
+    T *x = ctx.x(i), *y = averaged(i), *momentum = local.momentum(i);
+    ctx.for_each_parameter_range([&](int64_t begin, int64_t end) {
+      ctx.combine_range({{1, x}, {-1, y}}, x, begin, end);  // rounded once
+      ctx.combine_range({{mu, momentum}, {1 - mu, x, Context<T>::Times::inverse_lr}}, momentum, begin, end);
+      ctx.copy(y + begin, x + begin, (end == ctx.layout().statistics_begin() ? ctx.layout().size() : end) - begin);
+    });
+  }
+
+  /// Updates Adam's moments from the change of the model. Overwrites x_i.
+  void follow_with_adam(int i) {
     T *u = ctx.x(i), *momentum = local.momentum(i);
-    const double length = is_adam ? ctx.distance(u, averaged(i)) : 0;
+    const double length = ctx.distance(u, averaged(i));
     ctx.combine_parameters({{1, u}, {-1, averaged(i)}}, u);  // rounded once
-    if (!is_adam) return ctx.combine_parameters({{mu, momentum}, {1 - mu, u, Context<T>::Times::inverse_lr}}, momentum);
     ctx.combine_parameters({{1 / (length + 1e-8), u}}, u);
     // An Adam step of length 0, with u as its gradient, updates only the moments.
     ctx.optimizer_step({.lr = 0, .momentum = mu, .frozen_statistics = true}, u, u, u, {momentum, !has_local_first},

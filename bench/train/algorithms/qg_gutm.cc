@@ -32,12 +32,14 @@ struct QgGutm : Algorithm {
     const double q = ctx.lr_ratio();  // q / lr = 1 / lr'
     T* y = ctx.gradient();
     ctx.train_with_decay(i, x, y);
-    ctx.combine_parameters({{1, x}, {-1, r}}, r);  // rounded once
-    ctx.combine_parameters({{1, d}, {q, r, kInverseLr}}, r);
-    ctx.combine_parameters({{1, y}, {q, gap(i), kInverseLr}}, d);
-    ctx.combine_parameters({{1, d}, {-mu, r}}, y);
-    ctx.combine_parameters({{1, x}, {1 + ctx.hyper().momentum, gap(i)}}, r);
-    ctx.combine_parameters({{1, x}, {1, gap(i)}}, x);  // h, with the running statistics of x
+    ctx.for_each_parameter_range([&](int64_t begin, int64_t end) {
+      ctx.combine_range({{1, x}, {-1, r}}, r, begin, end);  // rounded once
+      ctx.combine_range({{1, d}, {q, r, kInverseLr}}, r, begin, end);
+      ctx.combine_range({{1, y}, {q, gap(i), kInverseLr}}, d, begin, end);
+      ctx.combine_range({{1, d}, {-mu, r}}, y, begin, end);
+      ctx.combine_range({{1, x}, {1 + ctx.hyper().momentum, gap(i)}}, r, begin, end);
+      ctx.combine_range({{1, x}, {1, gap(i)}}, x, begin, end);  // h, with the running statistics of x
+    });
     ctx.descend(x, y, half(i), {momentum(i)});
   }
 };

@@ -324,6 +324,14 @@ class Context {
     }
   }
 
+  /// Calls action(begin, end) for consecutive ranges of the parameters. On the host they are so short that several
+  /// combine_range() of one range find its vectors in the cache.
+  template <class Action>
+  void for_each_parameter_range(Action action) const {
+    const int64_t count = layout_.statistics_begin(), length = memory().on_device() ? count : kCachedRange;
+    for (int64_t begin = 0; begin < count; begin += length) action(begin, std::min(begin + length, count));
+  }
+
   void copy(const T* from, T* to) {
     if (state_.fits()) copy(from, to, layout_.size());  // otherwise, set-up only goes on to count the state
   }
@@ -474,6 +482,7 @@ class Context {
   }
 
   static constexpr std::size_t kMaxPendingLosses = 1024;
+  static constexpr int64_t kCachedRange = 4096;  // elements
   sgd::DeviceLayout sgd_layout_;
   Buffer<T> initial_;
   std::vector<Buffer<T>> gradients_;  // [stream]
