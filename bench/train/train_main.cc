@@ -18,6 +18,7 @@
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/command_line.h"
 #include "bench/train/parsing/parse_settings.h"
+#include "bench/train/parsing/queries.h"
 #include "bench/train/run/case_runner.h"
 #include "bench/train/run/timing_run.h"
 #include "bench/train/tasks/python_process.h"

@@ -1,128 +1,18 @@
 #include "bench/train/parsing/command_line.h"
 
-#include <fmt/ranges.h>
-
+#include <algorithm>
 #include <filesystem>
-#include <iostream>
+#include <set>
 
-#include "base/version.h"
-#include "bench/train/algorithms/algorithm.h"
-#include "bench/train/io/build_hash.h"
-#include "bench/train/models/models.h"
+#include "bench/train/parsing/arguments.h"
 #include "bench/train/parsing/case_string.h"
 #include "bench/train/parsing/defaults.h"
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/parsing/parse_settings.h"
-#include "bench/train/tasks/make_task.h"
 #include "partitions/datasets/dataset_name.h"
 
 namespace skewbench::train {
 namespace {
-
-/// A case stores this option as its model.
-const Option kTask = {"task", "",
-                      "Your PyTorch model, as FILE.py[:KEY=VALUE,...]. Replaces --model and --norm, and --dataset "
-                      "defaults to own. With --case, gives the file's location. See docs/own_model.md.",
-                      kCommon};
-
-const OptionGroup kExecution = {
-    "Execution (not part of the case)",
-    {{"data", "", "Folder with the dataset and the files that options refer to."},
-     {"save-model", "none",
-      "Store trained models in the result: none | average | all (also every worker's). skewbench.load and --init "
-      "file:PATH read them."},
-     {"threads", "1",
-      "Compute threads per rank, for nodes with more cores than workers. Results do not depend on it, except with "
-      "--task."},
-     {"reorder-ranks", "on", "Put neighbouring workers on the same host: on | off. Results do not depend on it."},
-     {"replica-check", "auto",
-      "What Python code repeats to detect hidden state: auto (every step of an algorithm, every forward pass of a "
-      "task) | all (also every gradient of a task) | sample (a few steps). Results do not depend on it."},
-     {"cuda-graph", "on", "Launch a worker's step as one CUDA graph: on | off. Results do not depend on it."},
-     {"cuda-streams", fmt::format("{}", kCudaStreams),
-      "CUDA streams for a rank's workers; fewer if memory is low. Results do not depend on it."},
-     {"timeout", fmt::format("{}", exchange::kTimeout),
-      "Abort after this many seconds without progress on any rank. 0: no limit. Ranks report progress over UDP, unless "
-      "SKEWBENCH_HEARTBEATS=off."},
-     {"preflight", "false",
-      "Check that all ranks have the same program, data and instruction set and that there is enough disk space, then "
-      "time the "
-      "exchange."},
-     {"comm-trace", "false",
-      "Record a communication trace, which can be replayed on other networks. Requires one rank."},
-     {"checkpoint-every", fmt::format("{}", CheckpointRules().seconds / 60),
-      "Minutes between checkpoints. 0: only on SIGTERM, SIGINT or SIGUSR1."},
-     {"if-changed", "error", "Action if the program or data changed since the checkpoint: error | resume | restart."}}};
-
-const OptionGroup kOutput = {
-    "Case and result",
-    {{"out", "", "Result file NAME.h5, or a FOLDER/ for it. In a folder its name is TOPOLOGY-ALGORITHM-SKEW-ID.h5.",
-      kCommon},
-     {"case", "", "All options as one string, as printed in logs.", kCommon},
-     {"variant", "",
-      "Label that distinguishes runs of one case in tables, such as ranks=4,mpi=tcp. Not part of the case."},
-     {"time-on", "",
-      "Do not train, but print the simulated time of every evaluation on each of these networks, such as "
-      "gaia,regions,mine.csv."},
-     {"trace", "",
-      "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. CPU only. Not part of "
-      "the case."}}};
-
-const OptionGroup kQueries = {
-    "Print and exit",
-    {{"list", "false", "All algorithms, topologies, models and other names. Columns: kind, name, description.",
-      kCommon},
-     {"show-case", "false", "The case string."},
-     {"show-config", "false", "The case string, the build hash and every option."},
-     {"show-configs", "false", "The same for each tab-separated command line on the standard input."},
-     {"version", "false", "The version."},
-     {"help", "false", "The common options. Also -h."},
-     {"help-all", "false", "All options, in full.", kCommon}}};
-
-std::vector<OptionGroup> case_options_and(std::vector<OptionGroup> groups) {
-  groups.insert(groups.begin(), case_options().begin(), case_options().end());
-  std::vector<Option>& first = groups.front().options;
-  first.insert(std::ranges::find(first, "model", &Option::name) + 1, kTask);
-  return groups;
-}
-
-Option find_option(const std::string& dashed_name) {
-  const std::string name = in_lower_case(dashed_name);
-  static const std::vector<OptionGroup> groups = case_options_and({kExecution, kOutput, kQueries});
-  std::vector<std::string> known;
-  for (const OptionGroup& group : groups)
-    for (const Option& option : group.options) {
-      if ("--" + option.name == name) return option;
-      known.push_back("--" + option.name);
-    }
-  fail("unknown option '{}'{} See --help-all", dashed_name, hint_at_nearest(dashed_name, known));
-}
-
-/// Reads `--name value`, `--name=value` and `--flag` into a map from names to values.
-std::map<std::string, std::string> read_arguments(const std::vector<std::string>& words) {
-  std::map<std::string, std::string> given;
-  for (std::size_t i = 0; i < words.size(); ++i) {
-    const std::string word = words[i] == "-h" ? "--help" : words[i];
-    REQUIRE(word.starts_with('-'), "'{}' is not an option; options start with --", word);
-    const std::size_t equals = word.find('=');
-    const Option option = find_option(word.substr(0, equals));
-    const bool is_last = i + 1 == words.size();
-    std::string value = "true";
-    if (equals != std::string::npos) {
-      value = word.substr(equals + 1);
-      REQUIRE(option.default_value != "false" || value == "true" || value == "false",
-              "--{} must be true or false, not '{}'", option.name, value);
-    } else if (option.default_value == "false") {
-      REQUIRE(is_last || words[i + 1].starts_with('-'), "{} takes no value, but '{}' follows it", word, words[i + 1]);
-    } else {
-      REQUIRE(!is_last && !words[i + 1].starts_with("--"), "{} needs a value", word);
-      value = words[++i];
-    }
-    REQUIRE(given.emplace(option.name, value).second, "--{} is given twice: {}, {}", option.name, given[option.name],
-            value);
-  }
-  return given;
-}
 
 bool is_switched_on(const std::map<std::string, std::string>& given, const std::string& name) {
   const std::string& value = given.at(name);
@@ -138,90 +28,6 @@ void relocate(const char* option, const PythonFile& given, Options& options) {
           "{} does not match the {} of --case, {}", given.text(), option, options.text(option));
   name->file = given.file;
   set_option(options, option, name->text());
-}
-
-std::string help_text(bool all) {
-  std::string text = "Trains one case and writes its result file. Defaults are in brackets.\n\n";
-  for (const OptionGroup& group : case_options_and({kExecution, kOutput, kQueries})) {
-    if (all || std::ranges::any_of(group.options, &Option::is_common)) text += group.title + ":\n";
-    for (const Option& option : group.options) {
-      if (!all && !option.is_common) continue;
-      std::string help = all ? option.help : option.help.substr(0, (option.help + " ").find(". ") + 1);
-      if (!option.default_value.empty() && option.default_value != "false") help += " [" + option.default_value + "]";
-      text += two_columns("  --" + option.name, help, 22);
-    }
-  }
-  return text;
-}
-
-/// Returns one line per name: kind, name and description, separated by tabs.
-/// Sweep files may set the options listed here.
-std::string list_text() {
-  std::string text;
-  const auto add = [&](const char* kind, const auto& table) {
-    for (const auto& entry : table) {
-      text += fmt::format("{}\t{}\t{}\n", kind, entry.name, entry.description);
-      if constexpr (requires { entry.paper; })
-        if (!entry.paper.empty()) text += fmt::format("paper\t{}\t{}\n", entry.name, entry.paper);
-      if constexpr (requires { entry.parameters; })
-        for (const auto& [name, default_value, range, help] : entry.parameters)
-          text +=
-              fmt::format("parameter\t{}:{}\t{} (default: {}, in {})\n", entry.name, name, help, default_value, range);
-    }
-  };
-  add("algorithm", algorithm_table());
-  for (const AlgorithmEntry& entry : algorithm_table())
-    for (const Alias& alias : entry.aliases) text += fmt::format("method\t{}\t{}\n", alias.name, alias.advice());
-  add("codec", codec::list_codecs());
-  add("topology", topology::list_topologies());
-  add("weights", topology::list_weights());
-  add("network", topology::list_networks());
-  add("exchange", exchange::list_transports());
-  add("skew", partitions::list_partitioners());
-  add("dataset", list_all_datasets());
-  add("model", list_all_models());
-  add("norm", norm_table());
-  for (const auto& [name, operation] : device::operations())
-    text += fmt::format("operation\t{}\t{}{}\n", name, fmt::join(operation.names, ", "),
-                        operation.has_vendor ? "; cuDNN" : "");
-  for (const OptionGroup& group : case_options_and({kExecution}))
-    for (const auto& [name, value, help, is_common] : group.options)
-      text += fmt::format("option\t{}\t{}{}\n", name, help, value.empty() ? "" : " (default: " + value + ")");
-  return text;
-}
-
-/// Returns the configuration that a result file would store, as lines of name, tab and value.
-std::string config_text(const Settings& settings) {
-  // Cached, because a sweep has thousands of cases.
-  static std::map<std::pair<std::string, std::string>, std::string> builds;
-  std::string& build = builds[{settings.options.text("algorithm"), settings.options.text("model")}];
-  if (build.empty()) build = build_hash(settings.options.text("algorithm"), settings.options.text("model"));
-  std::string text = fmt::format("case\t{}\nbuild\t{}\n", settings.case_string, build);
-  text += fmt::format("algorithm:checksum\t{}\nmodel:checksum\t{}\n",
-                      algorithm_hash(settings.options.text("algorithm")), model_hash(settings.options.text("model")));
-  for (const auto& [name, value] : result_config(settings)) text += fmt::format("{}\t{}\n", name, value);
-  return text;
-}
-
-/// Returns config_text(), or `error` and a message, for each command line. An empty line ends each answer.
-std::string configs_text(std::istream& command_lines) {
-  std::map<std::pair<std::string, std::string>, std::string> hashed;  // so that each dataset file is read once
-  std::string answers;
-  for (std::string text; std::getline(command_lines, text);) {
-    std::vector<std::string> words = split_at('\t', text);
-    if (words.back().empty()) words.pop_back();
-    try {
-      CommandLine line = parse_command_line(words);
-      const std::pair dataset{line.data, line.options.text("dataset")};
-      if (hashed.contains(dataset)) set_option(line.options, "dataset", hashed[dataset]);
-      const Settings settings = check_options(line.options, line.data, /*allow_missing_files=*/true);
-      if (dataset.second.starts_with("file:")) hashed[dataset] = settings.options.text("dataset");
-      answers += config_text(settings) + "\n";
-    } catch (const Error& error) {
-      answers += fmt::format("error\t{}\n\n", error.what());
-    }
-  }
-  return answers;
 }
 
 }  // namespace
@@ -306,20 +112,6 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
   if (action == actions.end()) fail_unknown("--if-changed", given["if-changed"], actions);
   line.checkpoints.if_changed = static_cast<IfChanged>(action - actions.begin());
   return line;
-}
-
-std::string answer_queries(const CommandLine& line) {
-  const auto settings = [&] { return check_options(line.options, line.data, /*allow_missing_files=*/true); };
-  std::string text;
-  for (const std::string& query : line.queries) {
-    if (query == "help" || query == "help-all") text += help_text(query == "help-all");
-    if (query == "version") text += fmt::format("skewbench {}\n", kVersion);
-    if (query == "list") text += list_text();
-    if (query == "show-case") text += settings().case_string + "\n";
-    if (query == "show-config") text += config_text(settings());
-    if (query == "show-configs") text += configs_text(std::cin);
-  }
-  return text;
 }
 
 }  // namespace skewbench::train

@@ -1,4 +1,4 @@
-// Parses the driver's command line, and answers --help, --list and the other options that print instead of training.
+// Parses the driver's command line.
 #pragma once
 
 #include "bench/train/io/checkpoint.h"
@@ -21,8 +21,5 @@ struct CommandLine {
 
 /// Takes the arguments after the program name. Throws for unknown, repeated and incomplete options.
 CommandLine parse_command_line(const std::vector<std::string>& words, int ranks = 1);
-
-/// Returns the text to print. --show-configs reads the standard input.
-std::string answer_queries(const CommandLine& line);
 
 }  // namespace skewbench::train

@@ -4,8 +4,8 @@
 #include <gtest/gtest.h>
 
 #include "base/error.h"
-#include "bench/train/parsing/command_line.h"
 #include "bench/train/parsing/normal_form.h"
+#include "bench/train/parsing/queries.h"
 #include "bench/train/settings/learning_rate.h"
 #include "kernels/testing/test_arrays.h"
 #include "partitions/datasets/value_name.h"

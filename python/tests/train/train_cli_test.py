@@ -52,6 +52,9 @@ class NamesAndSizes(TrainTest):
                 ("miror", "--augment miror"),
                 ("stray", "stray"),
                 ("--lr needs a value", "--lr"),
+                ("--variant needs a value", "--variant --lr 0.1"),
+                ("--trajectory must be true or false, not 'yes'", "--trajectory=yes"),
+                ("unknown option '--wrkers'; did you", "--wrkers=4"),
                 ("--lr is given twice: 0.1, 0.2", "--lr 0.1 --lr 0.2"),
                 ("--trajectory takes no value, but 'true' follows it", "--trajectory true"),
             ]
