@@ -39,7 +39,7 @@ int train(CaseRunner& runner) {
 /// Collective. Trains with a log on rank 0. Returns the exit code.
 int train_with_log(const Settings& settings, const CommandLine& line, const std::string& command_text,
                    const exchange::Communicator& communicator) {
-  Progress progress(stdout, communicator.rank() == 0);
+  Progress progress(stdout, communicator.rank() == 0, line.json);
   const ProgressTicker ticker(progress);
   const std::string out =
       line.out.back() == '/' ? result_path_in(line.out, settings.case_string, line.variant) : line.out;

@@ -13,6 +13,7 @@
 #include <sstream>
 
 #include "base/names.h"
+#include "bench/harness/results.h"
 
 namespace skewbench::train {
 
@@ -116,7 +117,7 @@ bool is_sample_of_workers(const EvaluationRow& row) { return row.loss.size() < r
 struct TableLine {
   std::string done, position, mean, worst, averaged, consensus, sent, time;
   std::string text() const {
-    return fmt::format("{:>4} {:>10} {:>10} {:>10} {:>10} {:>10} {:>8} {:>9}\n", done, position, mean, worst, averaged,
+    return fmt::format("{:>4} {:>10} {:>10} {:>10} {:>10} {:>10} {:>8} {:>9}", done, position, mean, worst, averaged,
                        consensus, sent, time);
   }
 };
@@ -127,7 +128,7 @@ std::string table_header(const EvaluationRow& row, bool counts_steps) {
   const std::string workers = is_sample_of_workers(row) ? fmt::format("mean and worst of {} of {} workers",
                                                                       row.loss.size(), row.payload_bytes.size())
                                                         : "mean over workers, worst worker";
-  return fmt::format("\n{} ({}, averaged model):\n{}", has_accuracy(row) ? "Accuracy in %" : "Loss", workers,
+  return fmt::format("\n{} ({}, averaged model):\n{}\n", has_accuracy(row) ? "Accuracy in %" : "Loss", workers,
                      titles.text());
 }
 
@@ -146,8 +147,8 @@ void fill_scores(const EvaluationRow& row, TableLine& line) {
 
 }  // namespace
 
-Progress::Progress(std::FILE* out, bool is_active)
-    : out_(out), is_active_(is_active), is_terminal_(is_active && shows_on_terminal(out)) {}
+Progress::Progress(std::FILE* out, bool is_active, bool has_json)
+    : out_(out), is_active_(is_active), is_terminal_(is_active && shows_on_terminal(out)), has_json_(has_json) {}
 
 Progress::~Progress() { print(""); }
 
@@ -181,13 +182,15 @@ void Progress::log_shell_text(const std::string& text) {
 }
 
 void Progress::begin(int64_t step, int64_t steps, bool counts_steps, double now) {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   phase_ = Phase::training;
   first_step_ = step;
   step_ = step;
   steps_ = steps;
   counts_steps_ = counts_steps;
   began_ = now;
+  lock.unlock();
+  if (has_json_) print(line_end());
 }
 
 void Progress::step(int64_t step) {
@@ -203,6 +206,13 @@ void Progress::evaluating() {
 
 std::string Progress::percent(int64_t step) const { return fmt::format("{}%", 100 * step / steps_); }
 
+std::string Progress::line_end(std::optional<double> evaluated_at) const {
+  if (!has_json_ || phase_ == Phase::starting) return "\n";
+  harness::Columns record = {{"step", step_}, {"steps", steps_}, {"first_step", first_step_}};
+  if (evaluated_at) record.emplace_back("evaluated_at", *evaluated_at);
+  return fmt::format(" # progress {}\n", harness::to_json(record));
+}
+
 void Progress::evaluation(const EvaluationRow& row, const std::string& metrics) {
   step(row.step);
   TableLine line;
@@ -214,7 +224,8 @@ void Progress::evaluation(const EvaluationRow& row, const std::string& metrics) 
   line.time = clock_text(row.seconds_total);
   const std::string header = has_header_ ? "" : table_header(row, counts_steps_);
   has_header_ = true;
-  print(header + line.text() + (metrics.empty() ? "" : wrapped_lines(metrics, kContinuation)));
+  print(header + line.text() + line_end(row.seconds_total) +
+        (metrics.empty() ? "" : wrapped_lines(metrics, kContinuation)));
 }
 
 std::string Progress::status(double now) const {
@@ -236,7 +247,7 @@ void Progress::refresh(double now) {
     text = kEraseLine + bar.substr(0, kLogWidth - 1);  // a carriage return cannot erase a wrapped line
     shows_bar_ = true;
   } else if (now - last_line_ >= std::max(5.0, now / 20)) {
-    text = fmt::format("{:>4} ({})\n", percent(step_), status(now));
+    text = fmt::format("{:>4} ({})", percent(step_), status(now)) + line_end();
     last_line_ = now;
   }
   std::fputs(text.c_str(), out_);

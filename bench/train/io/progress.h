@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <cstdio>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 
@@ -16,8 +17,8 @@ namespace skewbench::train {
 /// Times are seconds since the construction. All functions may be called while a ProgressTicker runs.
 class Progress {
  public:
-  /// Writes to `out` only if `is_active` (rank 0).
-  Progress(std::FILE* out, bool is_active);
+  /// Writes to `out` only if `is_active` (rank 0). With `has_json`, lines of progress end with a record for programs.
+  Progress(std::FILE* out, bool is_active, bool has_json = false);
   ~Progress();  ///< erases the bar
 
   bool is_active() const { return is_active_; }
@@ -50,9 +51,11 @@ class Progress {
   void print(const std::string& lines);
   std::string status(double now) const;
   std::string percent(int64_t step) const;
+  /// Returns the end of a line of progress, which python/skewbench/sweep/driver_log.py reads.
+  std::string line_end(std::optional<double> evaluated_at = {}) const;
 
   std::FILE* const out_;
-  const bool is_active_, is_terminal_;
+  const bool is_active_, is_terminal_, has_json_;
   const std::chrono::steady_clock::time_point created_ = std::chrono::steady_clock::now();
   std::mutex mutex_;  // guards the output, and what refresh() reads
   Phase phase_ = Phase::starting;

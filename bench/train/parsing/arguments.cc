@@ -59,7 +59,9 @@ const OptionGroup kOutput = {
       "gaia,regions,mine.csv."},
      {"trace", "",
       "Write a timeline of the ranks' phases to this new file, NAME.json, for ui.perfetto.dev. CPU only. Not part of "
-      "the case."}}};
+      "the case."},
+     {"json", "false",
+      "For programs: --list prints a JSON object per line, and lines of progress end with '# progress' and one."}}};
 
 const OptionGroup kQueries = {
     "Print and exit",

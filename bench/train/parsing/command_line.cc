@@ -93,6 +93,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
           "--replica-check must be auto, sample or all, not {}", line.replica_check);
   line.preflight = given["preflight"] != "false";
   line.comm_trace = given["comm-trace"] != "false";
+  line.json = given["json"] == "true";
   line.timeout = parse_number(given["timeout"], "--timeout");
   REQUIRE(line.timeout >= 0, "--timeout must be a number of seconds, or 0 for no limit, not {}", line.timeout);
   const int64_t threads = parse_integer(given["threads"], "--threads");

@@ -14,7 +14,7 @@ struct CommandLine {
   double timeout = 0;
   int threads = 1, cuda_streams = 1;
   bool cuda_graph = true, may_reorder_ranks = true;
-  bool preflight = false, comm_trace = false;
+  bool preflight = false, comm_trace = false, json = false;
   CheckpointRules checkpoints;
   std::vector<std::string> queries;  ///< such as "help" or "show-case"; empty for a training run
 };

@@ -5,6 +5,7 @@
 #include <iostream>
 
 #include "base/version.h"
+#include "bench/harness/results.h"
 #include "bench/train/algorithms/algorithm.h"
 #include "bench/train/io/build_hash.h"
 #include "bench/train/models/models.h"
@@ -13,6 +14,8 @@
 #include "bench/train/parsing/normal_form.h"
 #include "bench/train/parsing/parse_settings.h"
 #include "bench/train/tasks/make_task.h"
+#include "bench/train/tasks/pca.h"
+#include "bench/train/tasks/quadratics.h"
 
 namespace skewbench::train {
 namespace {
@@ -31,39 +34,72 @@ std::string help_text(bool all) {
   return text;
 }
 
-/// Returns one line per name: kind, name and description, separated by tabs.
-/// Sweep files may set the options listed here.
-std::string list_text() {
-  std::string text;
+struct ListEntry {
+  std::string kind, name, description;
+  std::string owner{};  ///< the entry that a parameter, a paper or a method belongs to
+  std::string default_value{}, range{};
+};
+
+/// Returns all names. Sweep files may set the options listed here.
+std::vector<ListEntry> list_entries() {
+  std::vector<ListEntry> entries;
+  const auto add_parameters = [&](const std::string& owner, const std::vector<Parameter>& parameters) {
+    for (const auto& [name, default_value, range, help] : parameters)
+      entries.push_back({"parameter", fmt::format("{}:{}", owner, name), help, owner, default_value, range});
+  };
   const auto add = [&](const char* kind, const auto& table) {
     for (const auto& entry : table) {
-      text += fmt::format("{}\t{}\t{}\n", kind, entry.name, entry.description);
+      entries.push_back({kind, entry.name, entry.description});
       if constexpr (requires { entry.paper; })
-        if (!entry.paper.empty()) text += fmt::format("paper\t{}\t{}\n", entry.name, entry.paper);
-      if constexpr (requires { entry.parameters; })
-        for (const auto& [name, default_value, range, help] : entry.parameters)
-          text +=
-              fmt::format("parameter\t{}:{}\t{} (default: {}, in {})\n", entry.name, name, help, default_value, range);
+        if (!entry.paper.empty()) entries.push_back({"paper", entry.name, entry.paper, entry.name});
+      if constexpr (requires { entry.parameters; }) add_parameters(entry.name, entry.parameters);
     }
   };
   add("algorithm", algorithm_table());
   for (const AlgorithmEntry& entry : algorithm_table())
-    for (const Alias& alias : entry.aliases) text += fmt::format("method\t{}\t{}\n", alias.name, alias.advice());
+    for (const Alias& alias : entry.aliases) entries.push_back({"method", alias.name, alias.advice(), entry.name});
   add("codec", codec::list_codecs());
   add("topology", topology::list_topologies());
   add("weights", topology::list_weights());
   add("network", topology::list_networks());
   add("exchange", exchange::list_transports());
   add("skew", partitions::list_partitioners());
-  add("dataset", list_all_datasets());
+  for (const auto& [name, description] : list_all_datasets()) {
+    entries.push_back({"dataset", name, description});
+    if (name == "quadratics") add_parameters(name, quadratics_parameters());
+    if (name == "pca") add_parameters(name, pca_parameters());
+  }
   add("model", list_all_models());
   add("norm", norm_table());
   for (const auto& [name, operation] : device::operations())
-    text += fmt::format("operation\t{}\t{}{}\n", name, fmt::join(operation.names, ", "),
-                        operation.has_vendor ? "; cuDNN" : "");
+    entries.push_back({"operation", name,
+                       fmt::format("{}{}", fmt::join(operation.names, ", "), operation.has_vendor ? "; cuDNN" : "")});
   for (const OptionGroup& group : case_options_and({kExecution}))
-    for (const auto& [name, value, help, is_common] : group.options)
-      text += fmt::format("option\t{}\t{}{}\n", name, help, value.empty() ? "" : " (default: " + value + ")");
+    for (const Option& option : group.options)
+      entries.push_back({"option", option.name, option.help, "", option.default_value});
+  return entries;
+}
+
+/// Returns one line per name: a JSON object, or kind, name and description, separated by tabs.
+std::string list_text(bool as_json) {
+  std::string text;
+  for (const auto& [kind, name, description, owner, value, range] : list_entries()) {
+    if (as_json) {
+      text += harness::to_json({{"kind", kind},
+                                {"name", name},
+                                {"description", description},
+                                {"owner", owner},
+                                {"default", value},
+                                {"range", range}});
+    } else {
+      text += fmt::format("{}\t{}\t{}", kind, name, description);
+      if (!range.empty())
+        text += fmt::format(" (default: {}, in {})", value, range);
+      else if (!value.empty())
+        text += fmt::format(" (default: {})", value);
+    }
+    text += "\n";
+  }
   return text;
 }
 
@@ -109,7 +145,7 @@ std::string answer_queries(const CommandLine& line) {
   for (const std::string& query : line.queries) {
     if (query == "help" || query == "help-all") text += help_text(query == "help-all");
     if (query == "version") text += fmt::format("skewbench {}\n", kVersion);
-    if (query == "list") text += list_text();
+    if (query == "list") text += list_text(line.json);
     if (query == "show-case") text += settings().case_string + "\n";
     if (query == "show-config") text += config_text(settings());
     if (query == "show-configs") text += configs_text(std::cin);

@@ -158,18 +158,12 @@ InputTransform input_transform(const std::string& pixels, const partitions::Data
 
 std::vector<Named> list_all_datasets() {
   std::vector<Named> table = partitions::list_datasets();
-  const auto add = [&](const char* name, std::string description, const std::vector<Parameter>& parameters) {
-    for (const Parameter& parameter : parameters)
-      description += fmt::format("; {}={} in {}: {}", parameter.name, parameter.default_value, parameter.range,
-                                 parameter.description);
-    table.push_back({name, description});
-  };
   table.push_back({"collaboration:NAME",
                    "dataset NAME, privately projected by each worker and aligned once by worker 0 to 50 values per "
                    "image; for mlp or logistic"});
-  add(kOwn, "the data that the file of --task brings; the default with --task", {});
-  add("quadratics", kQuadraticsDescription, quadratics_parameters());
-  add("pca", kPcaDescription, pca_parameters());
+  table.push_back({kOwn, "the data that the file of --task brings; the default with --task"});
+  table.push_back({"quadratics", kQuadraticsDescription});
+  table.push_back({"pca", kPcaDescription});
   return table;
 }
 
