@@ -12,6 +12,7 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <map>
 #include <memory>
 #include <vector>
@@ -89,14 +90,6 @@ bool has_recorded_shapes(const Handle& file) {
   return !recorded || *recorded == fmt::format("{}", fmt::join(all, " "));
 }
 
-uLong compute_crc(const std::string& path, const Handle& file) {
-  const auto stored = file.is_open() ? hdf5::read_text(file, kContentDigits) : std::nullopt;
-  if (!stored || !has_recorded_shapes(file)) return file_crc(path);
-  uLong crc = 0;
-  for (const Handle& array : hashed_arrays(file)) crc = array_crc(crc, array);
-  return fmt::format("{:08x}", crc) == *stored ? crc : file_crc(path);
-}
-
 /// Returns an empty path if the user has no cache folder.
 fs::path cache_entry(const std::string& version) {
   const char* const cache = std::getenv("XDG_CACHE_HOME");
@@ -106,28 +99,45 @@ fs::path cache_entry(const std::string& version) {
 }
 
 /// A cache that is damaged or cannot be written only costs time.
-uLong crc_through_disk_cache(const std::string& path, const Handle& file, const fs::path& entry) {
+uLong crc_through_disk_cache(const fs::path& entry, const std::function<uLong()>& compute) {
   std::string digits;
   std::ifstream(entry) >> digits;
   const uLong cached = std::strtoul(digits.c_str(), nullptr, 16);
   if (digits == fmt::format("{:08x}", cached)) return cached;
-  const uLong crc = compute_crc(path, file);
+  const uLong crc = compute();
   std::error_code ignored;
   fs::create_directories(entry.parent_path(), ignored);
   std::ofstream(entry) << fmt::format("{:08x}", crc);
   return crc;
 }
 
-uLong cached_crc(const std::string& path, const Handle& file) {
+int64_t nanoseconds(const timespec& time) { return time.tv_sec * 1'000'000'000 + time.tv_nsec; }
+
+/// Returns compute(), which must depend only on the file. Without a `suffix`, the entry is the CRC of all its bytes,
+/// which python/skewbench/file_checksum.py reads and writes too.
+uLong cached_crc(const std::string& path, const char* suffix, const std::function<uLong()>& compute) {
   struct stat status{};
-  if (stat(path.c_str(), &status) != 0 || status.st_size < kCachedInMemoryFrom) return compute_crc(path, file);
-  const std::string version = fmt::format("{}-{}-{}.{}-{}.{}", status.st_ino, status.st_size, status.st_mtim.tv_sec,
-                                          status.st_mtim.tv_nsec, status.st_ctim.tv_sec, status.st_ctim.tv_nsec);
+  if (stat(path.c_str(), &status) != 0 || status.st_size < kCachedInMemoryFrom) return compute();
+  const std::string version = fmt::format("{}-{}-{}-{}{}", status.st_ino, status.st_size, nanoseconds(status.st_mtim),
+                                          nanoseconds(status.st_ctim), suffix);
   static std::map<std::string, uLong> known;  // a sweep calls this for every case
   if (known.contains(version)) return known[version];
   const bool is_large = status.st_size >= kCachedOnDiskFrom;
-  known[version] = is_large ? crc_through_disk_cache(path, file, cache_entry(version)) : compute_crc(path, file);
+  known[version] = is_large ? crc_through_disk_cache(cache_entry(version), compute) : compute();
   return known[version];
+}
+
+uLong content_crc(const std::string& path, const Handle& file) {
+  const auto stored = file.is_open() ? hdf5::read_text(file, kContentDigits) : std::nullopt;
+  if (stored && has_recorded_shapes(file)) {
+    const uLong of_arrays = cached_crc(path, "-arrays", [&] {
+      uLong crc = 0;
+      for (const Handle& array : hashed_arrays(file)) crc = array_crc(crc, array);
+      return crc;
+    });
+    if (fmt::format("{:08x}", of_arrays) == *stored) return of_arrays;
+  }
+  return cached_crc(path, "", [&] { return file_crc(path); });
 }
 
 /// Continues `crc` over an array that is behind an external link or has external storage.
@@ -136,7 +146,7 @@ uLong external_data_crc(uLong crc, const Handle& file, hid_t array) {
   if (H5Pget_external_count(properties) > 0) return array_crc(crc, array);
   const std::string owner = hdf5::file_name(array);
   if (owner == hdf5::file_name(file)) return crc;
-  const auto owner_crc = static_cast<uint32_t>(cached_crc(owner, Handle(H5Iget_file_id(array), H5Fclose)));
+  const auto owner_crc = static_cast<uint32_t>(content_crc(owner, Handle(H5Iget_file_id(array), H5Fclose)));
   return crc32_z(crc, reinterpret_cast<const Bytef*>(&owner_crc), sizeof owner_crc);
 }
 
@@ -145,7 +155,7 @@ uLong external_data_crc(uLong crc, const Handle& file, hid_t array) {
 std::string file_checksum(const std::string& path) {
   hdf5::silence();
   const Handle file = H5Fis_hdf5(path.c_str()) > 0 ? hdf5::open_input(path) : Handle();
-  uLong crc = cached_crc(path, file);
+  uLong crc = content_crc(path, file);
   for (const Handle& array : hashed_arrays(file)) crc = external_data_crc(crc, file, array);
   return fmt::format("{:08x}", crc);
 }

@@ -122,24 +122,39 @@ def test_external_arrays_are_read_and_hashed(tmp_path):
     assert named("collaboration:file:links.h5", tmp_path) != before
 
 
-@pytest.mark.parametrize("reader", ["driver", "python"])
-def test_the_checksum_of_a_large_file_is_cached_until_its_ctime_changes(tmp_path, monkeypatch, reader):
-    cache = tmp_path / "skewbench/checksums"
+@pytest.fixture
+def cache(tmp_path, monkeypatch):
+    folder = tmp_path / "skewbench/checksums"
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    monkeypatch.setattr(file_checksum, "_CHECKSUM_CACHE", str(cache))
-    monkeypatch.setattr(file_checksum, "LARGE_FILE", 10**7)
+    monkeypatch.setattr(file_checksum, "_CHECKSUM_CACHE", str(folder))
+    return folder
+
+
+def test_the_driver_and_python_share_the_checksum_of_a_large_file_until_its_ctime_changes(tmp_path, cache):
     path = write_file(tmp_path / "large", b"")
-    os.truncate(path, 10**9 if reader == "driver" else 10**7)
+    os.truncate(path, 10**9)
 
-    def checksum():
-        return named("file:large", tmp_path)[-8:] if reader == "driver" else file_checksum.checksum(str(path))
+    def checksums():
+        return {file_checksum.checksum(str(path)), named("file:large", tmp_path)[-8:]}
 
-    first = checksum()
+    (first,) = checksums()
     (entry,) = cache.iterdir()
     entry.write_text("1a2b3c4d")
-    assert checksum() == "1a2b3c4d"
+    assert checksums() == {"1a2b3c4d"}
     edit_keeping_mtime(path)
-    assert checksum() not in (first, "1a2b3c4d")
+    (edited,) = checksums()
+    assert edited not in (first, "1a2b3c4d")
+    path.unlink()
+
+
+def test_the_cached_checksum_of_all_bytes_does_not_replace_that_of_the_arrays(tmp_path, cache):
+    path = tmp_path / "x.h5"
+    write_with_checksum(path, PREPARED)
+    of_arrays = named("file:x.h5", tmp_path)
+    os.truncate(path, 10**9)
+    of_bytes = file_checksum.checksum(str(path))
+    assert named("file:x.h5", tmp_path) == of_arrays
+    assert file_checksum.checksum(str(path)) == of_bytes != of_arrays[-8:]
     path.unlink()
 
 
