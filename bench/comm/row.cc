@@ -36,7 +36,7 @@ std::string stored_name(Status status) {
     case Status::incorrect:
       return "INCORRECT";
     case Status::invalid:
-      return "MISTRUSTED";
+      return "INVALID";
     case Status::failed:
       return "FAILED";
     case Status::skipped:
@@ -201,7 +201,7 @@ void print_block_heading(const Row& first) {
 }
 
 void print_row(const Row& row) {
-  const std::string status = harness::format_status(stored_name(row.status));
+  const std::string status = stored_name(row.status);
   if (row.has_times()) {
     std::string line;
     for (const Cell& cell : cells_of(row)) line += fmt::format(" {:>{}}", cell.text, cell.width - 1);

@@ -42,8 +42,6 @@ std::string why_timing_invalid(double fraction, double min_fraction) {
   return fmt::format("{:.1f} % of the peak{}: the measured peak is too low", 100 * fraction, rest);
 }
 
-std::string format_status(const std::string& verdict) { return verdict == "MISTRUSTED" ? "INVALID" : verdict; }
-
 std::string three_digits(double value) {
   return fmt::format("{:.{}f}", value, value < 9.995 ? 2 : value < 99.95 ? 1 : 0);
 }

@@ -21,9 +21,6 @@ SampleStats summarise(std::vector<double> samples);
 /// Returns an empty string if `min_fraction` <= 1, which excludes NaN.
 std::string why_timing_invalid(double fraction, double min_fraction);
 
-/// Returns a row's status as tables print it. Result files store INVALID under its original name, MISTRUSTED.
-std::string format_status(const std::string& verdict);
-
 /// Formats with three digits, or more if the integer part needs them.
 std::string three_digits(double value);
 std::string format_seconds(double seconds);  ///< "4.04ms"

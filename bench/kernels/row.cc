@@ -103,7 +103,7 @@ void Table::print(const Row& row, const std::string& bench) {
   }
   std::string label = row.name.substr(bench.size() + 1);
   if (row.is_timed && label.size() > 19) label += fmt::format("\n{:26}", "");  // keeps the columns aligned
-  fmt::print("{:<6} {:<19} {}\n", harness::format_status(row.verdict), label,
+  fmt::print("{:<6} {:<19} {}\n", row.verdict, label,
              !has_numbers   ? row.reason
              : row.is_timed ? format_times(row)
                             : format_counts(row));

@@ -24,7 +24,7 @@ struct Row {
   std::string operation, shape, dimensions, place, back_end, version, variant_name;
   int64_t n = 1;
   bool is_cold = false;
-  std::string verdict, reason;  ///< PASSED, NOISY, INCORRECT, MISTRUSTED, FAILED, SKIPPED
+  std::string verdict, reason;  ///< PASSED, NOISY, INCORRECT, INVALID, FAILED, SKIPPED
   std::string name;             ///< pass it to --only to rerun the row
 
   double flops = 0, skippable_flops = 0;

@@ -159,7 +159,7 @@ void Runner::finish(Entry& entry) {
       why = derive();
     }
     if (!why.empty()) {
-      row.verdict = "MISTRUSTED";
+      row.verdict = "INVALID";
       row.reason = why;
     }
     const auto [first, is_first] =

@@ -94,7 +94,7 @@ TEST(Runner, ARowAboveThePeaksIsMistrusted) {
   bench.flops = 1e12;
   const Outcome outcome = run(bench, {1e30, 1e9, 0, [] { return Peaks{1e30, 2e9, 0}; }});
   EXPECT_FALSE(outcome.is_correct);
-  EXPECT_EQ(outcome.rows[0].verdict, "MISTRUSTED");
+  EXPECT_EQ(outcome.rows[0].verdict, "INVALID");
   EXPECT_NE(outcome.rows[0].reason.find("the measured peak is too low"), std::string::npos) << outcome.rows[0].reason;
   EXPECT_TRUE(run(bench, {1e30, 1e9, 0, [] { return kNoLimit; }}).is_correct);
 }

@@ -33,7 +33,7 @@ def _trust_finding(result: CommResult) -> str:
         sentences.append(f"Impossible combinations were dropped: {result.facts['dropped']}.")
     if len(verified) < len(timed):
         sentences.append(f"UNVERIFIED: {len(timed) - len(verified)} (their codec has no reference).")
-    others = collections.Counter(comm_results.status_text(row) for row in rows if not has_times(row))
+    others = collections.Counter(row["verdict"] for row in rows if not has_times(row))
     sentences += [f"{status}: {count}." for status, count in others.items()]
     if noisy:
         sentences.append(f"NOISY: {len(noisy)} (in the first, {why_noisy(noisy[0])}).")
@@ -88,7 +88,7 @@ def _row_cells(row: dict) -> dict[str, object]:
         "busbw": cell(comm_results.busbw(row), speed_text),
         "to other hosts": cell(row["busiest_host_bytes"], lambda sent: f"{sent / row['bytes']:.3g}"),
         "error": cell(row["codec_error"], comm_results.error_text),
-        "status": comm_results.status_text(row),
+        "status": row["verdict"],
         "note": why_noisy(row) or row["reason"],
         "case": row["case"],
     }

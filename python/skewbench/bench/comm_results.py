@@ -79,6 +79,7 @@ def read(path: str | Path) -> CommResult:
     count = len(columns["case"])
     if "rounds_per_sample" not in columns:  # older files have a p99 of any samples, even of seven batch means
         columns["t_p99_s"] = [math.nan] * count
+    columns["verdict"] = ["INVALID" if verdict == "MISTRUSTED" else verdict for verdict in columns["verdict"]]  # to 3.0
     for name in LATER_COLUMNS:
         columns.setdefault(name, [math.nan] * count)
     is_one_host = facts.get("placement", "").count(": ") == 1
@@ -142,11 +143,6 @@ def has_times(row: dict) -> bool:
     return row["verdict"] in ("PASSED", "NOISY", "UNVERIFIED")
 
 
-def status_text(row: dict) -> str:
-    """Returns a row's status as comm_bench prints it."""
-    return "INVALID" if row["verdict"] == "MISTRUSTED" else row["verdict"]
-
-
 def busbw(row: dict) -> float:
     """Returns the bus bandwidth in bytes per second, or NaN. An older file has only that of the median time."""
     return row["bandwidth"] if math.isnan(row["t_mean_s"]) else row["busbw"]
@@ -162,7 +158,7 @@ def why_noisy(row: dict) -> str:
 def median_text(row: dict) -> str:
     """Formats a row's median time, with a star if it is noisy. A row without a time shows why."""
     if not has_times(row):
-        return status_text(row)
+        return row["verdict"]
     return time_text(row["t_p50_s"]) + ("*" if why_noisy(row) else "")
 
 

@@ -84,7 +84,7 @@ def require_within(a: CommResult, b: CommResult, percent: float) -> str:
     if "incomplete" in b.facts:
         raise Error(f"{b.path} is unfinished")
     pairs = [(left, right) for left, right in _pairs(a.rows, b.rows) if has_times(left)]
-    lost = [f"{right['case']} ({comm_results.status_text(right)})" for _, right in pairs if not has_times(right)]
+    lost = [f"{right['case']} ({right['verdict']})" for _, right in pairs if not has_times(right)]
     if lost:
         raise Error(f"these rows have a time in A, but none in B: {first_few(lost)}")
     # B may select fewer rows than A, but must not lose them because, for example, NCCL has stopped working.
@@ -142,7 +142,7 @@ def _why_unlike(a: dict, b: dict) -> str:
 
 def _cells(a: dict, b: dict) -> list[str]:
     """Returns both times, their ratio and its word."""
-    failures = {comm_results.status_text(row) for row in (a, b) if not has_times(row)}
+    failures = {row["verdict"] for row in (a, b) if not has_times(row)}
     if failures:
         return ["", "", "", " | ".join(sorted(failures))]
     if _why_unlike(a, b):
