@@ -30,7 +30,7 @@ from skewbench.report import evaluations
 from skewbench.results import outdated_tasks, results_file, user_code
 from skewbench.results.outcome import Outcome
 from skewbench.results.stored import StoredRun
-from skewbench.sweep import case_state, current_task, driver, grid, runner, sweep_cases
+from skewbench.sweep import case_state, current_task, driver_log, grid, runner, sweep_cases
 from skewbench.sweep.grid import Request
 
 if TYPE_CHECKING:
@@ -271,7 +271,7 @@ class _Monitor:
             self._output.append(line)
             if self._progress:
                 print(line, flush=True)
-        if driver.EVALUATION_ROW.search(line):
+        if driver_log.EVALUATION_ROW.search(line):
             self.has_evaluated = True
             if self._callback:
                 with contextlib.suppress(results_file.UnreadableResult):  # the run has just finished
@@ -286,11 +286,11 @@ class _Monitor:
         output = "" if self._progress else "".join(f"{line}\n" for line in self._output)
         if not outcome.complete:
             sys.stderr.write(output)  # it may hold a traceback
-            cause = driver.first_cause(self._lines).removeprefix("train: ")
+            cause = driver_log.first_cause(self._lines).removeprefix("train: ")
             distinct = dict.fromkeys(filter(None, [cause, *messages]))
             message = re.sub(r"--if-changed (\w+)", r'if_changed="\1"', "; ".join(distinct))
             raise Error(message or f"{outcome.state.lower()}: {outcome.reason.partition('; log: ')[0]}")
-        sys.stderr.writelines(re.findall(r"^NOTE: .*\n", driver.unwrapped(output), re.MULTILINE))
+        sys.stderr.writelines(re.findall(r"^NOTE: .*\n", driver_log.unwrapped(output), re.MULTILINE))
         for message in messages:
             warnings.warn(message, stacklevel=4)
 

@@ -21,7 +21,7 @@ from skewbench import Error, file_names, paths
 from skewbench.commands.shared import RANKS, ProgramCommand, error_text
 from skewbench.launch import cleanup, foreground, launch, mpi_launcher, processors, progress, signals
 from skewbench.option_values import option_value
-from skewbench.sweep.driver import KEPT_LINES, first_cause
+from skewbench.sweep.driver_log import KEPT_LINES, first_cause
 
 DEFAULT_FOLDER = paths.WORK / "results/runs/train"
 # The driver answers these by itself, without MPI.

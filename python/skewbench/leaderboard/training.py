@@ -23,7 +23,7 @@ from skewbench.results.outcome import Outcome, state_text
 from skewbench.results.results_file import read_run
 from skewbench.results.run import Run
 from skewbench.spinner import Spinner
-from skewbench.sweep import case_state, current_task, driver, inputs, sweep_cases, sweeps
+from skewbench.sweep import case_state, current_task, driver, driver_log, inputs, sweep_cases, sweeps
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import Sweep, cases_of
 from skewbench.sweep.runner import Runner
@@ -268,8 +268,8 @@ def _train_briefly(case: Case, steps: int) -> Run:
             launch.output(paths.program("train"), *driver.arguments(options), env=environment, cwd=paths.WORK)
         except Error as error:
             printed = str(error).partition("` failed: ")[2]
-            reason = driver.failure_reason(printed.splitlines()) or str(error)
-            raise Error(driver.with_sweep_options(reason)) from None
+            reason = driver_log.failure_reason(printed.splitlines()) or str(error)
+            raise Error(driver_log.with_sweep_options(reason)) from None
         return read_run(result)
 
 

@@ -20,7 +20,7 @@ import psutil
 from skewbench.launch import cleanup, foreground, launch, signals
 from skewbench.paths import WORK
 from skewbench.results import liveness
-from skewbench.sweep import driver
+from skewbench.sweep import driver_log
 
 
 class Attempt:
@@ -34,7 +34,7 @@ class Attempt:
         self.has_trained = False
         self.fraction_done = 0.0
         self.fraction_resumed = 0.0  # the work of earlier attempts
-        self._output: deque[str] = deque(maxlen=driver.KEPT_LINES)
+        self._output: deque[str] = deque(maxlen=driver_log.KEPT_LINES)
         self._started = time.monotonic()
         self._core_seconds = 0.0
         self._log = open(log, "ab", buffering=0)
@@ -86,7 +86,7 @@ class Attempt:
 
     def failure(self) -> str:
         """Returns the error of an attempt that exited without a result."""
-        return driver.with_sweep_options(driver.failure_reason(self._output.copy(), self.process.returncode))
+        return driver_log.with_sweep_options(driver_log.failure_reason(self._output.copy(), self.process.returncode))
 
     def close_log(self, mark: str) -> None:
         """Writes the last mark, which says how the attempt ended."""
@@ -108,13 +108,13 @@ class Attempt:
             for line in map(str.rstrip, foreground.watch(self.process, lines)):
                 self._write(line)
                 self.has_resumed |= line.startswith("resuming after step")
-                progress = driver.PROGRESS_LINE.match(line)
+                progress = driver_log.PROGRESS_LINE.match(line)
                 if progress:
                     self._note_progress(progress)
                 self._output.append(line)
 
     def _note_progress(self, progress: re.Match[str]) -> None:
-        self.fraction_done = max(self.fraction_done, driver.fraction_done(progress))
+        self.fraction_done = max(self.fraction_done, driver_log.fraction_done(progress))
         if self.has_resumed and not self.has_trained:
             self.fraction_resumed = self.fraction_done
         self.has_trained = True

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from skewbench import file_names, paths
 from skewbench.results import liveness
-from skewbench.sweep import driver
+from skewbench.sweep import driver_log
 from skewbench.sweep.case import Case
 
 # The runner and slurm_job.sh write these marks. A killed process may have left a partial line in front of one.
@@ -223,8 +223,8 @@ class Folder:
         if mark["failed"]:
             return Status("FAILED", f"{mark['failed']}; {see_log}")
         if mark["exit"] and int(mark["exit"]) != CHECKPOINT:
-            reason = driver.failure_reason(output, int(mark["exit"]))
-            return Status("FAILED", f"{driver.with_sweep_options(reason)}; {see_log}")
+            reason = driver_log.failure_reason(output, int(mark["exit"]))
+            return Status("FAILED", f"{driver_log.with_sweep_options(reason)}; {see_log}")
         has_left_queue = mark["job"] and self.knows_jobs
         if mark["pid"] and not has_left_queue:
             running = self.folder / f"{stem}.running.txt"
@@ -259,12 +259,12 @@ class Folder:
         """
         start = self._last_start(stem)
         started = liveness.unix_time(start["at"]) if start else end
-        row = self._last_match(stem, driver.EVALUATION_ROW)
-        return max(end - started, driver.seconds_so_far(row) if row else 0)
+        row = self._last_match(stem, driver_log.EVALUATION_ROW)
+        return max(end - started, driver_log.seconds_so_far(row) if row else 0)
 
     def _fraction_done(self, stem: str) -> float:
-        progress = self._last_match(stem, driver.PROGRESS_LINE)
-        return driver.fraction_done(progress) if progress else 0.0
+        progress = self._last_match(stem, driver_log.PROGRESS_LINE)
+        return driver_log.fraction_done(progress) if progress else 0.0
 
     def _last_match(self, stem: str, pattern: re.Pattern[str]) -> re.Match[str] | None:
         for line in reversed(self._log(stem)):

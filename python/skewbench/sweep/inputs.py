@@ -10,7 +10,7 @@ from pathlib import Path
 from skewbench import Error, atomic_file, paths
 from skewbench.file_names import LAUNCH
 from skewbench.results import input_names
-from skewbench.sweep import driver
+from skewbench.sweep import driver, driver_log
 
 PYTHON_FILES = ("task", "model", "algorithm")  # the options that may name one
 DATA_FILES = ("dataset", "topology", "skew", "init", "network", "absence")  # the options that take file:PATH
@@ -55,7 +55,7 @@ def _split_file(options: dict) -> Path:
             # Several jobs may read the sweep at once. They write the same split.
             published_splits.write(path, name, dataset, workers, seed, options.get("data"), overwrite=True)
     except (Error, ValueError, OSError) as error:
-        raise Error(driver.with_sweep_options(f"split:{name} cannot be made: {error}")) from None
+        raise Error(driver_log.with_sweep_options(f"split:{name} cannot be made: {error}")) from None
     return path
 
 

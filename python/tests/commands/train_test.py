@@ -13,7 +13,7 @@ from skewbench.commands import list as list_command
 from skewbench.commands import train
 from skewbench.commands import train as train_command
 from skewbench.paths import BUILD, ROOT
-from skewbench.sweep.driver import unwrapped
+from skewbench.sweep.driver_log import unwrapped
 from tests.train.helpers import SECONDS, TRAIN, small
 
 

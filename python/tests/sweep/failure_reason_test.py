@@ -2,7 +2,7 @@
 
 import pytest
 
-from skewbench.sweep import driver
+from skewbench.sweep import driver_log
 from tests.fixture import write_file
 
 
@@ -34,7 +34,7 @@ KILL_REASON = "rank 0 on n1 was killed by SIGKILL, possibly for lack of memory"
     ],
 )
 def test_the_reason_is_the_first_cause(output, reason):
-    assert reason in driver.failure_reason("\n".join(output).splitlines(), exit_code=1)
+    assert reason in driver_log.failure_reason("\n".join(output).splitlines(), exit_code=1)
 
 
 @pytest.mark.parametrize("command", ["train --dataset quadratics", "sweep run sweep.toml"])

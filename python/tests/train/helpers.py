@@ -16,7 +16,7 @@ import h5py
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch, mpi_launcher, signals
 from skewbench.paths import BUILD, ROOT
-from skewbench.sweep.driver import EVALUATION_ROW, unwrapped
+from skewbench.sweep.driver_log import EVALUATION_ROW, unwrapped
 
 TRAIN = BUILD / "bin/train"
 COMMAND = [sys.executable, "-m", "skewbench", "train"]

@@ -7,7 +7,7 @@ import h5py
 
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch
-from skewbench.sweep.driver import unwrapped
+from skewbench.sweep.driver_log import unwrapped
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, is_evaluation
 
 WITHOUT_THREADS = """int PMPI_Init_thread(int*, char***, int, int*);

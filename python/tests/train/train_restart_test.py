@@ -13,7 +13,7 @@ from pathlib import Path
 
 from skewbench.launch import launch, mpi_launcher, signals
 from skewbench.results.results_file import UnreadableResult, read_run
-from skewbench.sweep.driver import unwrapped
+from skewbench.sweep.driver_log import unwrapped
 from tests.fixture import wait_for
 from tests.train.helpers import SECONDS, SMALL, TRAIN, RunTest, contents, is_evaluation, rank_of, rows_of
 
