@@ -262,7 +262,8 @@ class _Monitor:
             self._handle(grid.shorten(line.decode(errors="replace"), self.log_file.parent))
 
     def _handle(self, line: str) -> None:
-        if case_state.LOG_MARK.match(line):
+        line, progress = driver_log.split_progress(line)
+        if case_state.LOG_MARK.match(line) or (progress and not line):
             return
         self._lines.append(line)
         if line == _MPI_BOX_RULE:
@@ -271,7 +272,7 @@ class _Monitor:
             self._output.append(line)
             if self._progress:
                 print(line, flush=True)
-        if driver_log.EVALUATION_ROW.search(line):
+        if progress and progress.evaluated_at is not None:
             self.has_evaluated = True
             if self._callback:
                 with contextlib.suppress(results_file.UnreadableResult):  # the run has just finished

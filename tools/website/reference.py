@@ -88,7 +88,8 @@ def _algorithm_section(entry: Entry) -> str:
     text += f"[Source](../../{source})\n\n{_header_comment(source)}"
     if entry.parameters:
         text += "**Parameters**\n\n"
-    for name, description in entry.parameters.items():
+    for name, parameter in entry.parameters.items():
+        description = f"{parameter.description} (default: {parameter.default}, in {parameter.range})"
         text += f"- `{name}`: {_escape(description)}\n"
     return text
 

@@ -12,8 +12,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from skewbench import Error, names, paths
-from skewbench.launch import launch
+from skewbench import Error, names
+from skewbench.sweep import driver
 
 
 @dataclass
@@ -39,7 +39,6 @@ KINDS = {
     "transports": Kind("exchange", "--exchange NAME", in_overview=False),
     "kernels": Kind("operation", "--device cuda --kernels hand:NAME=VERSION,...", in_overview=False),
 }
-PARAMETER = re.compile(r"(?P<help>.*) \(default: (?P<default>.*?), in (?P<range>.*)\)")
 
 
 @dataclass
@@ -49,8 +48,9 @@ class Entry:
     key: str
     name: str
     description: str
+    algorithm: str  # that a method uses
     paper: str = ""  # a link
-    parameters: dict[str, str] = field(default_factory=dict)
+    parameters: dict[str, driver.Listed] = field(default_factory=dict)
 
     @property
     def bare_name(self) -> str:
@@ -59,17 +59,15 @@ class Entry:
 
 
 def read_entries() -> list[Entry]:
-    """Parses the output of `train --list`."""
-    listing = launch.output(paths.program("train"), "--list")
+    """Returns the driver's names, each with its paper and parameters."""
     entries: list[Entry] = []
-    for line in listing.splitlines():
-        key, name, description = line.split("\t")
-        if key == "parameter":  # OWNER:NAME, below its owner
-            entries[-1].parameters[name.partition(":")[2]] = description
-        elif key == "paper":
-            entries[-1].paper = description
-        elif key != "option":
-            entries.append(Entry(key, name, description))
+    for each in driver.listed():
+        if each.kind == "parameter":  # below its owner
+            entries[-1].parameters[each.name.partition(":")[2]] = each
+        elif each.kind == "paper":
+            entries[-1].paper = each.description
+        elif each.kind != "option":
+            entries.append(Entry(each.kind, each.name, each.description, each.owner))
     return entries
 
 
@@ -98,10 +96,8 @@ def parameters(entry: Entry) -> Table:
     table = Table(box=box.SIMPLE_HEAD, show_edge=False, pad_edge=False)
     table.add_column("parameter and default", overflow="fold")
     table.add_column("meaning", overflow="fold")
-    for name, description in entry.parameters.items():
-        parts = PARAMETER.fullmatch(description)
-        assert parts, description
-        table.add_row(f"{name}={parts['default']}", f"{parts['help']}; in {parts['range']}")
+    for name, parameter in entry.parameters.items():
+        table.add_row(f"{name}={parameter.default}", f"{parameter.description}; in {parameter.range}")
     return table
 
 
@@ -120,8 +116,7 @@ def explain(console: Console, entry: Entry, entries: list[Entry]) -> None:
     """Prints one name: what it is, its paper, how to choose it, and its parameters."""
     if entry.key == "method":
         console.print(f"{entry.name} is {entry.description}\n")
-        algorithm = re.findall(r"--algorithm (\w+)", entry.description)[0]
-        entry = next(other for other in entries if (other.key, other.name) == ("algorithm", algorithm))
+        entry = next(other for other in entries if (other.key, other.name) == ("algorithm", entry.algorithm))
     kind = next(kind for kind in KINDS.values() if kind.key == entry.key)
     console.print(Text.assemble((entry.name, "bold"), f": {entry.description}"))
     if entry.paper:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import shlex
 import shutil
 import socket
@@ -107,14 +106,10 @@ class Attempt:
             lines = (raw.decode(errors="replace") for raw in output)
             for line in map(str.rstrip, foreground.watch(self.process, lines)):
                 self._write(line)
-                self.has_resumed |= line.startswith("resuming after step")
-                progress = driver_log.PROGRESS_LINE.match(line)
-                if progress:
-                    self._note_progress(progress)
                 self._output.append(line)
-
-    def _note_progress(self, progress: re.Match[str]) -> None:
-        self.fraction_done = max(self.fraction_done, driver_log.fraction_done(progress))
-        if self.has_resumed and not self.has_trained:
-            self.fraction_resumed = self.fraction_done
-        self.has_trained = True
+                _, progress = driver_log.split_progress(line)
+                if progress:
+                    self.fraction_done = progress.fraction_done
+                    self.fraction_resumed = progress.first_step / progress.steps
+                    self.has_resumed = progress.first_step > 0
+                    self.has_trained = True

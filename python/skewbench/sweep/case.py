@@ -96,6 +96,7 @@ class Case:
         """Returns the command of one rank, which writes its result to `folder`."""
         options = self.options | self._pinned_files() | self._pinned_dataset()
         options["variant"] = self.options.get("variant") or self.variant or False
+        options["json"] = True
         options["out"] = self._relative(folder / f"{self.stem}.h5")
         command = [self._relative(self.train)]
         for word in driver.arguments(options):

@@ -259,19 +259,15 @@ class Folder:
         """
         start = self._last_start(stem)
         started = liveness.unix_time(start["at"]) if start else end
-        row = self._last_match(stem, driver_log.EVALUATION_ROW)
-        return max(end - started, driver_log.seconds_so_far(row) if row else 0)
+        evaluations = [progress.evaluated_at for progress in self._progress(stem) if progress.evaluated_at]
+        return max([end - started, *evaluations[-1:]])
 
     def _fraction_done(self, stem: str) -> float:
-        progress = self._last_match(stem, driver_log.PROGRESS_LINE)
-        return driver_log.fraction_done(progress) if progress else 0.0
+        reported = self._progress(stem)
+        return reported[-1].fraction_done if reported else 0.0
 
-    def _last_match(self, stem: str, pattern: re.Pattern[str]) -> re.Match[str] | None:
-        for line in reversed(self._log(stem)):
-            found = pattern.match(line.lstrip())
-            if found:
-                return found
-        return None
+    def _progress(self, stem: str) -> list[driver_log.Progress]:
+        return [progress for _, progress in map(driver_log.split_progress, self._log(stem)) if progress]
 
     def _last_start(self, stem: str) -> re.Match[str] | None:
         """Returns the mark of a case's latest start, or None if it is not logged."""

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import collections
-import re
+import json
 import subprocess
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from skewbench import Error, paths
 from skewbench.sweep.driver_log import failure_reason
@@ -38,27 +39,38 @@ def arguments(options: dict) -> list[str]:
     return words
 
 
+class Listed(NamedTuple):
+    """A line of `train --list --json`: an algorithm, a parameter, an option, and so on."""
+
+    kind: str
+    name: str  # OWNER:KEY for a parameter
+    description: str
+    owner: str = ""  # the name that a parameter, a paper or a method belongs to
+    default: str = ""
+    range: str = ""
+
+
+def listed() -> list[Listed]:
+    """Returns every name that the driver knows. Raises Error if it is not built."""
+    return [Listed(**json.loads(line)) for line in _query("--list --json").splitlines()]
+
+
 def option_names() -> set[str]:
     """Returns the driver's options, without their dashes. Raises Error if it is not built."""
-    entries = [line.split("\t") for line in _query("--list").splitlines()]
-    return {entry[1] for entry in entries if entry[0] == "option"}
+    return {entry.name for entry in listed() if entry.kind == "option"}
 
 
 def table_values() -> dict[str, str]:
     """Returns {option: its value in the option table}, which is what a case string means by omitting it."""
-    return dict(re.findall(r"^option\t(\S+)\t.* \(default: (\S+)\)$", _query("--list"), re.MULTILINE))
+    return {entry.name: entry.default for entry in listed() if entry.kind == "option" and entry.default}
 
 
 def parameter_defaults() -> dict[str, dict[str, str]]:
     """Returns {algorithm, codec or dataset: {parameter: default}}, such as {"gaia": {"threshold": "0.2"}}."""
     defaults: dict[str, dict[str, str]] = collections.defaultdict(dict)
-    for line in _query("--list").splitlines():
-        kind, name, text = line.split("\t")[:3]
-        owner, _, parameter = name.partition(":")
-        if kind == "parameter":
-            defaults[owner][parameter] = text.rpartition("(default: ")[2].partition(", in ")[0]
-        elif kind == "dataset":
-            defaults[owner].update(re.findall(r"; (\w+)=(\S+) in ", text))
+    for entry in listed():
+        if entry.kind == "parameter":
+            defaults[entry.owner][entry.name.partition(":")[2]] = entry.default
     return defaults
 
 
@@ -82,11 +94,11 @@ def _parse(answer: str) -> Resolved | Error:
     return Resolved(config.pop("case"), config.pop("build"), config, checksums)
 
 
-def _query(flag: str, request: str = "") -> str:
+def _query(flags: str, request: str = "") -> str:
     train = paths.program("train")
     try:
         done = subprocess.run(
-            [train, flag],
+            [train, *flags.split()],
             input=request,
             capture_output=True,
             encoding="utf-8",
@@ -96,7 +108,7 @@ def _query(flag: str, request: str = "") -> str:
     except OSError as error:
         raise Error(f"{train} cannot be started: {error.strerror}") from None
     except subprocess.TimeoutExpired:
-        raise Error(f"{train} {flag} did not answer within {TIMEOUT} s") from None
+        raise Error(f"{train} {flags} did not answer within {TIMEOUT} s") from None
     if done.returncode:
         raise Error(failure_reason(done.stderr.splitlines()) or f"{train} ended with exit code {done.returncode}")
     return done.stdout

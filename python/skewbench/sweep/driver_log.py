@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 import signal
 from collections.abc import Iterable
+from typing import NamedTuple
 
-# Lines of the log (bench/train/io/progress.cc). The driver prints a row after it has written it to the result.
-EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +((?P<hours>\d+):)?(?P<minutes>\d+):(?P<seconds>\d+)")
-# A row, or the step that a long silence has reached. NAME.running.txt has neither that step nor the total.
-PROGRESS_LINE = re.compile(r" *(?P<percent>\d+)% +(\d|\(step (?P<step>\d+) of (?P<steps>\d+))")
+_RECORD = " # progress "  # with --json, bench/train/io/progress.cc ends a line with this and a JSON object
+_PERCENTAGE = re.compile(r" *\d+% +[\d(]")  # a line of progress for people, which explains no failure
 KEPT_LINES = 10_000  # the end of a run's output, in which the cause of a failure is searched
 # Output of a rank after another one has ended: its position (comm/exchange/watchdog.cc), or a failed MPI call.
 _SECONDARY_ERROR = re.compile(
@@ -30,21 +30,31 @@ _CHOOSE_INTERFACE = (
 )
 
 
+class Progress(NamedTuple):
+    """How far a run is. The driver reports it when training begins, at each evaluation, and during a long silence."""
+
+    step: int
+    steps: int
+    first_step: int  # that of the checkpoint from which it has resumed
+    evaluated_at: float | None = None  # seconds, with those before a restart; the result has this evaluation's row
+
+    @property
+    def fraction_done(self) -> float:
+        return self.step / self.steps
+
+
+def split_progress(line: str) -> tuple[str, Progress | None]:
+    """Returns the part of a line that is meant for people, and its record of progress if it has one."""
+    text, found, record = line.rpartition(_RECORD)
+    try:
+        return (text, Progress(**json.loads(record))) if found else (line, None)
+    except (ValueError, TypeError):  # a killed run has left half a line, or the text is the user's
+        return line, None
+
+
 def unwrapped(log: str) -> str:
     """Joins the lines that the driver has broken to stay within 80 columns."""
     return log.replace("\\\n", "").replace("\n    ", " ")
-
-
-def fraction_done(progress: re.Match[str]) -> float:
-    """Returns how far a match of PROGRESS_LINE says the run is, from 0 to 1. A row rounds down to whole percent."""
-    if progress["step"]:
-        return int(progress["step"]) / int(progress["steps"])
-    return int(progress["percent"]) / 100
-
-
-def seconds_so_far(row: re.Match[str]) -> int:
-    """Returns the time in a match of EVALUATION_ROW. It includes the time before a restart."""
-    return 3600 * int(row["hours"] or 0) + 60 * int(row["minutes"]) + int(row["seconds"])
 
 
 def failure_reason(lines: Iterable[str], exit_code: int | None = None) -> str:
@@ -83,9 +93,9 @@ def first_cause(lines: Iterable[str]) -> str:
 def _messages(lines: Iterable[str]) -> list[str]:
     """Returns the lines with text, except progress. Each of Open MPI's boxes becomes one line."""
     rule = "-" * 74
-    text = "\n".join(line.rstrip() for line in lines)
+    text = "\n".join(split_progress(line)[0].rstrip() for line in lines)
     text = re.sub(rf"^{rule}\n(.*?)\n{rule}$", _box_summary, text, flags=re.MULTILINE | re.DOTALL)
-    return [line for line in text.splitlines() if re.search(r"\w", line) and not PROGRESS_LINE.match(line)]
+    return [line for line in text.splitlines() if re.search(r"\w", line) and not _PERCENTAGE.match(line)]
 
 
 def _box_summary(box: re.Match[str]) -> str:

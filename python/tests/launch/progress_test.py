@@ -11,9 +11,11 @@ from skewbench.launch import launch, progress
 from skewbench.sweep import runner
 from skewbench.sweep.attempt import Attempt
 from skewbench.sweep.case import Case
-from tests.fixture import TIMEOUT
+from tests.fixture import TIMEOUT, wait_for
 
-ROW = " 33%       1.00       85.3       83.9       85.9       0.12  95.2 MB      0:12"
+
+def at_step(step, first=0):
+    return f' 40% (text for people) # progress {{"step": {step}, "steps": 1000, "first_step": {first}}}'
 
 
 def attempt_of(command, folder):
@@ -28,19 +30,31 @@ def attempt_of(command, folder):
     ("log", "fraction"),
     [
         ("50% of the samples", 0),
-        (f"{ROW}\na warning", 0.33),
-        (f"{ROW}\n 40%  (step 405 of 1000)", 0.405),
-        (f" 33%  (step 335 of 1000)\n{ROW}", 0.335),
+        (f"{at_step(330)}\na warning", 0.33),
+        (f"{at_step(330)}\n{at_step(405)}", 0.405),
+        (f"{at_step(330)}\n{at_step(405)[:-9]}", 0.33),
+        ('my # progress {"loss": 1}', 0),
     ],
-    ids=["text", "row", "step", "rounded row"],
+    ids=["text", "warning", "two records", "half a record", "another record"],
 )
 def test_a_case_is_as_far_as_its_last_line_of_progress(tmp_path, log, fraction):
     assert attempt_of(["echo", log], tmp_path).fraction_done == fraction
 
 
 def test_the_log_of_the_real_driver_fills_the_bar(tmp_path):
-    options = "--dataset quadratics --workers 2 --epochs 2 --out".split()
+    options = "--dataset quadratics --workers 2 --epochs 2 --json --out".split()
     assert attempt_of([str(paths.program("train")), *options, f"{tmp_path}/"], tmp_path).fraction_done == 1
+
+
+def test_the_real_driver_reports_the_step_from_which_it_resumes(tmp_path):
+    options = "--dataset quadratics --workers 2 --epochs 5000000steps --eval-every 1000000steps --json --out".split()
+    command = [str(paths.program("train")), *options, str(tmp_path / "x.h5")]
+    for has_resumed in (False, True):
+        attempt = Attempt(command, tmp_path / "case.log", launch.environment())
+        wait_for(lambda own=attempt: own.has_trained)
+        attempt.end()
+        attempt.close_log("interrupted")
+        assert attempt.has_resumed == has_resumed
 
 
 @pytest.fixture
@@ -81,13 +95,13 @@ def test_work_from_checkpoints_does_not_shorten_the_time_left(tmp_path, monkeypa
     monkeypatch.setattr(runner, "time", Mock(monotonic=lambda: 10))
     monkeypatch.setattr(runner.sweep_cases, "find_case", lambda *_: Mock(state="PASSED", finished=False))
     busy = runner.Runner(runner.Settings())
-    start = ("resuming after step 750", " 75%  (step 750 of 1000)")
+    start = [at_step(750, first=750)]
     busy._jobs = {0: job(*start)}
     assert text() == "10 s  0 of 1 cases"
-    busy._jobs = {0: job(*start, " 80%  (step 800 of 1000)")}
+    busy._jobs = {0: job(*start, at_step(800, first=750))}
     assert text() == "10 s  0 of 1 cases, about 40 s left"
     busy._collect(job(*start))
-    busy._jobs = {0: job(" 25%  (step 250 of 1000)")}
+    busy._jobs = {0: job(at_step(250))}
     assert text() == "10 s  1 of 2 cases, about 15 s left"
 
 
@@ -96,7 +110,7 @@ def test_a_case_that_has_not_begun_needs_only_the_time_after_its_checkpoint(
     tmp_path, monkeypatch, has_checkpoint, left
 ):
     task = runner.Task(Case("ring/iid/d_psgd/seed1", {}), tmp_path)
-    (tmp_path / f"earlier_words-{task.case.id}.log").write_text(" 75%  (step 750 of 1000)")
+    (tmp_path / f"earlier_words-{task.case.id}.log").write_text(at_step(750))
     if has_checkpoint:
         (tmp_path / f"earlier_words-{task.case.id}.step-750.checkpoint").touch()
     busy = runner.Runner(runner.Settings())

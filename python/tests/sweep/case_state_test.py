@@ -1,5 +1,6 @@
 """Tests the states derived from file names and logs. Result files are empty here, since they are never opened."""
 
+import json
 import os
 import socket
 import time
@@ -93,8 +94,8 @@ def test_ten_thousand_results_are_classified_by_name(tmp_path):
     assert {now.state(f"case{number}") for number in range(10000)} == {("COMPLETE", "")}
 
 
-def row(percent, clock):
-    return f"{percent:3}%       1.00       85.3       83.9       85.9       0.12  95.2 MB {clock:>9}"
+def row(percent, seconds=None):
+    return "text # progress " + json.dumps({"step": percent, "steps": 100, "first_step": 0, "evaluated_at": seconds})
 
 
 @pytest.fixture
@@ -116,11 +117,10 @@ def seconds_left(tmp_path):
     ("log", "seconds"),
     [
         ([], None),
-        ([start(), row(100, "1:30")], 100),
-        ([start(), row(50, "5:00"), start(), row(100, "10:01")], 601),
-        ([start(), row(50, "1:00:00"), start(), row(100, "2:00:03")], 7203),
+        ([start(), row(100, 90)], 100),
+        ([start(), row(50, 300), start(), row(100, 601)], 601),
     ],
-    ids=["no log", "at once", "resumed", "hours"],
+    ids=["no log", "at once", "resumed"],
 )
 def test_a_waiting_case_takes_as_long_as_all_the_work_in_a_result(seconds_left, log, seconds):
     assert seconds_left(log, MISSING=[]) == seconds
@@ -128,9 +128,9 @@ def test_a_waiting_case_takes_as_long_as_all_the_work_in_a_result(seconds_left, 
 
 def test_work_that_is_done_is_not_left(seconds_left, tmp_path):
     write_file(tmp_path / "INTERRUPTED.step-900.checkpoint", "")
-    running = [row(10, "0:10"), " 25% (step 255 of 1000, 1:15 left)"]
-    left = seconds_left([start()], RUNNING=running, INTERRUPTED=[row(90, "1:30")], FAILED=[])
-    assert left == pytest.approx(74.5 + 10)
+    running = [row(10, 10), row(25)]
+    left = seconds_left([start()], RUNNING=running, INTERRUPTED=[row(90, 90)], FAILED=[])
+    assert left == pytest.approx(75 + 10)
 
 
 def test_running_cases_share_the_work_of_the_queue(tmp_path, seconds_left):
@@ -140,7 +140,7 @@ def test_running_cases_share_the_work_of_the_queue(tmp_path, seconds_left):
 
 
 def test_a_case_without_a_checkpoint_starts_over(seconds_left):
-    assert seconds_left([start()], INTERRUPTED=[row(90, "1:30")]) == 100
+    assert seconds_left([start()], INTERRUPTED=[row(90, 90)]) == 100
 
 
 @pytest.mark.parametrize("advice", ["specify its folder with", "pass its folder as"])

@@ -37,8 +37,9 @@ read_options() {
   case_string+=${device:+/device=$device}
 }
 if [ "$1" = --list ]; then
-  printf 'model\tlenet\ta network\n'
-  for name in lr workers skew epochs seed trajectory device holdout; do printf 'option\t%s\tsomething\n' $name; done
+  for name in lr workers skew epochs seed trajectory device holdout; do
+    printf '{"kind": "option", "name": "%s", "description": "something"}\n' $name
+  done
   exit 0
 fi
 if [ "$1" = --show-configs ]; then
@@ -53,7 +54,7 @@ if [ "$1" = --show-configs ]; then
 fi
 read_options "$@"
 echo "$case_string" >>"$here/starts"
-echo " 33%       1.00       85.3       83.9       85.9       0.12  95.2 MB      0:12"
+echo ' 33%  1.00  85.3 # progress {"step": 1, "steps": 3, "first_step": 0, "evaluated_at": 12}'
 case $skew in
   fail) echo "train: the data ran away" >&2; echo ------- >&2; exit 1 ;;
   crash) kill -SEGV $$ ;;

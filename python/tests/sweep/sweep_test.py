@@ -208,8 +208,8 @@ def test_each_combination_of_ranks_and_mpi_settings_runs_once(work):
     work.write(MPI_AXES)
     shared, tcp, *note = work.sweep("run", "--dry-run", "--only", "ranks=2").splitlines()
     assert re.fullmatch("not checked.*which launcher +build-other needs", " ".join(note))
-    assert re.match(r"\S*mpirun -np 2 [-\w ]+ build/bin/train --variant ranks=2,mpi=shared --out ", shared)
-    assert "env OMPI_MCA_btl=self,tcp UCX_TLS=tcp build-other/bin/train --variant ranks=2,mpi=tcp --out " in tcp
+    assert re.match(r"\S*mpirun -np 2 [-\w ]+ build/bin/train --variant ranks=2,mpi=shared --json --out ", shared)
+    assert "env OMPI_MCA_btl=self,tcp UCX_TLS=tcp build-other/bin/train --variant ranks=2,mpi=tcp --json --out " in tcp
     assert "4 finished" in work.sweep("run")
     names = sorted(path.stem[:-9] for path in work.results.glob("*.h5"))
     assert names == ["ranks1-shared", "ranks1-tcp", "ranks2-shared", "ranks2-tcp"]

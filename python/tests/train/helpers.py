@@ -16,8 +16,9 @@ import h5py
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch, mpi_launcher, signals
 from skewbench.paths import BUILD, ROOT
-from skewbench.sweep.driver_log import EVALUATION_ROW, unwrapped
+from skewbench.sweep.driver_log import unwrapped
 
+EVALUATION_ROW = re.compile(r"\d+%( +\S+){5} +\S+ \w?B +[\d:]+")
 TRAIN = BUILD / "bin/train"
 COMMAND = [sys.executable, "-m", "skewbench", "train"]
 SECONDS = 200  # hang limit; a 2 s run took 60 s on two cores shared with four other jobs
