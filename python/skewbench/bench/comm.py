@@ -15,13 +15,12 @@ from skewbench import Error
 from skewbench.bench import comm_report, comm_results
 from skewbench.bench.target import RESULTS, Step, Target
 from skewbench.launch import foreground, processors
-from skewbench.launch.progress import advise
+from skewbench.launch.progress import advise, spinner
 from skewbench.limits import MAX_RANKS, require_at_most
 from skewbench.option_values import option_value
 from skewbench.paths import relative
 from skewbench.report import layout
 from skewbench.results import liveness
-from skewbench.spinner import Spinner
 
 AXES = ("--topologies", "--workers", "--sizes", "--transports", "--operations", "--memory")
 HOST_ONLY_TRANSPORTS = {"shared", "baseline"}
@@ -100,7 +99,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
         if quick and result.absolute() == QUICK_RESULT:
             _remove_quick_result()
         is_new = not result.exists()  # otherwise comm_bench refuses to start
-        with Spinner("Timing communication") if quick else contextlib.nullcontext():  # else each row is printed
+        with spinner("Timing communication") if quick else contextlib.nullcontext():  # else each row is printed
             code = foreground.run(line, quiet=quick, on_device=_uses_gpus(options))
         if not is_new or not result.exists():
             return code
@@ -198,7 +197,7 @@ def report(result: comm_results.CommResult, folder: Path | None = None, formats:
     """Prints the findings of a result, and writes its report into `folder`, by default NAME-report beside it."""
     folder = folder or result.path.with_name(f"{result.path.stem}-report")
     layout.show(*comm_report.summary_tables(result), *map(layout.wrap, comm_report.findings(result)))
-    with Spinner("Drawing the figures"):
+    with spinner("Drawing the figures"):
         comm_report.write(result, folder, formats)
     print(f"\nresult: {os.path.relpath(result.path)}")
     print(f"report: {os.path.relpath(folder / 'report.html')}")

@@ -12,9 +12,8 @@ from skewbench.commands.shared import Group
 from skewbench.data import published_splits
 from skewbench.data.convert import partition, reading
 from skewbench.data.graphs import programs
-from skewbench.launch.progress import advise, command_text
+from skewbench.launch.progress import advise, command_text, spinner
 from skewbench.report import layout
-from skewbench.spinner import Spinner
 
 file_argument = click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
 out_option = click.option(
@@ -104,7 +103,7 @@ def convert_topology(file: Path, out: Path | None, **options: Any) -> None:
 
     out = _new_path(out, file, ".topology.txt")
     notes: list[str] = []
-    with Spinner("Converting the graph"):
+    with spinner("Converting the graph"):
         atomic_file.write_text(out, topology.convert(file, topology.Options(**options), notes), overwrite=False)
     _report(notes, ["--model", "mlp", "--topology", f"file:{out}"])
 
@@ -143,7 +142,7 @@ def convert_network(file: Path, out: Path | None, shortest_paths: bool, **given:
     if options.bandwidth is not None:
         _check_bandwidth(options.bandwidth)
     notes: list[str] = []
-    with Spinner("Converting the latencies"):
+    with spinner("Converting the latencies"):
         graph = network.read_links(file, options, notes)
         network.fill_missing_links(graph, shortest_paths, notes)
         atomic_file.write_text(out, network.links_text(graph, options.bandwidth, notes), overwrite=False)
@@ -179,7 +178,7 @@ def convert_partition(
     """
     out = _new_path(out, file, ".partition.h5")
     notes: list[str] = []
-    with Spinner("Converting the partition"):
+    with spinner("Converting the partition"):
         content, options = partition.read(file, allow_pickle, partition.Options(**given), notes)
         name, labels = partition.read_labels(dataset, data)
         shards = partition.convert(content, keys, labels, options, notes)

@@ -14,7 +14,7 @@ from skewbench import Error, paths
 from skewbench.commands.shared import Group
 from skewbench.data import fetch as fetching
 from skewbench.launch import processors
-from skewbench.spinner import Spinner
+from skewbench.launch.progress import spinner
 
 PATH = click.Path(path_type=Path, readable=False)
 MAX_OPTION_VALUE = 4095  # side of an image, or number of threads
@@ -24,7 +24,7 @@ def _spinner(text: str, has_own_bar: bool) -> contextlib.AbstractContextManager:
     """Returns a spinner, unless the work shows its own progress bar, which it does only on a terminal."""
     if has_own_bar and sys.stdout.isatty():
         return contextlib.nullcontext()
-    return Spinner(text)
+    return spinner(text)
 
 
 @click.group(cls=Group)

@@ -12,14 +12,13 @@ import click
 from skewbench import atomic_file, paths
 from skewbench.commands import shared
 from skewbench.launch import processors
-from skewbench.launch.progress import duration, say
+from skewbench.launch.progress import duration, say, spinner
 from skewbench.leaderboard import replay, rules_file, scoring, training
 from skewbench.leaderboard.plan import Plan, Request, make_plan
 from skewbench.leaderboard.rules_file import DIVISIONS, Rules, Target, Workload
 from skewbench.leaderboard.training import LeaderboardRuns
 from skewbench.report import layout
 from skewbench.results import stored
-from skewbench.spinner import Spinner
 from skewbench.sweep import sweep_cases
 from skewbench.sweep.runner import Runner, Settings
 
@@ -65,7 +64,7 @@ def command(**options: Any) -> None:
     Your entries and custom workloads are trained after a time estimate. Rules: docs/own_algorithm.md.
     """
     request = Request(**options)
-    with Spinner("Preparing the leaderboard"):
+    with spinner("Preparing the leaderboard"):
         plan = make_plan(request, rules_file.read_rules())
     progress = sys.stdout if request.format == "text" else sys.stderr  # other formats usually go into a file
     with contextlib.redirect_stdout(progress):
@@ -118,7 +117,7 @@ def _train(
     for group in groups:
         own = group.pending(runner)
         if own or "data" in group.workload.options:
-            with Spinner(f"Checking {group.workload.name}"):
+            with spinner(f"Checking {group.workload.name}"):
                 group.check_first_step()
         pending += own
     if pending:
@@ -186,7 +185,7 @@ def _draw_map(groups: list[LeaderboardRuns], plan: Plan, figure: Path) -> None:
 
     results = [training.simulate_grid(group, LATENCIES, BANDWIDTHS, plan.route, plan.rules) for group in groups]
     figure.parent.mkdir(parents=True, exist_ok=True)
-    with Spinner("Drawing the figure"):
+    with spinner("Drawing the figure"):
         winner_map.draw(results, LATENCIES, BANDWIDTHS, figure)
     click.echo(f"Map of the fastest entries: {paths.relative(figure)}")
     _print_notes(plan)

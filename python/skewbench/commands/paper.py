@@ -9,7 +9,7 @@ import click
 
 from skewbench import paths
 from skewbench.commands import shared
-from skewbench.launch.progress import advise, say
+from skewbench.launch.progress import advise, say, spinner
 from skewbench.papers import (
     agreement,
     comparison,
@@ -24,7 +24,6 @@ from skewbench.papers import (
 )
 from skewbench.papers.status import ReproductionStatus
 from skewbench.report import layout
-from skewbench.spinner import Spinner
 from skewbench.sweep import slurm, sweep_cases
 from skewbench.sweep.runner import Runner, Settings
 
@@ -103,14 +102,14 @@ def report_step_counts(table: published.PublishedTable) -> bool:
 
     Returns whether any step count differs from the published one.
     """
-    with Spinner(READING):
+    with spinner(READING):
         results = comparison.compare(table, paper_runs.own_runs([table.name]).outcomes)
     results = [result for result in results if not result.departures]
     if not results:
         return False
     say(f"Your runs: {summary.equal_counts(results)}.")
     figure = sweep_cases.RUNS / table.name / "figure.svg"
-    with Spinner("Drawing the figure"):
+    with spinner("Drawing the figure"):
         steps_figure.draw(table, results, figure)
     say(f"Figure: {paths.relative(figure)}")
     return any(result.judgement.verdict == verdict.DIFFERS for result in results)
@@ -120,7 +119,7 @@ def report_step_counts(table: published.PublishedTable) -> bool:
 @format_option
 def list_tables(format: str) -> None:
     """List the published tables, our runs, and their cost."""
-    with Spinner(READING):
+    with spinner(READING):
         block = tables.list_block()
     layout.show(block, format=format)
     if format == "text":
@@ -139,7 +138,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
     Ours come from the stored runs and from your own runs of the table.
     """
     table = published.load_table(name)
-    with Spinner(READING):
+    with spinner(READING):
         found = paper_runs.runs_of(table)
         results = comparison.compare(table, found.outcomes)
     if cell:
@@ -154,7 +153,7 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
     if format == "text" and not (cell or details):
         advise("For spreads, verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])
     if figure:
-        with Spinner("Drawing the figure"):
+        with spinner("Drawing the figure"):
             if table.is_exact:
                 steps_figure.draw(table, results, figure)
             else:
@@ -172,7 +171,7 @@ def status(brief: bool, details: bool, figure: Path | None, format: str) -> None
     The figure plots each published accuracy against ours.
     """
     is_summary = format == "text" and not details
-    with Spinner(READING):
+    with spinner(READING):
         reproduction = ReproductionStatus(comparison.stored_runs())
         if brief or is_summary:
             blocks = [reproduction.brief()]
@@ -188,5 +187,5 @@ def status(brief: bool, details: bool, figure: Path | None, format: str) -> None
     if is_summary and not brief:
         advise("For the reasons, and the counts of each table", ["paper", "status", "--details"])
     if figure:
-        with Spinner("Drawing the figure"):
+        with spinner("Drawing the figure"):
             agreement.draw(reproduction.accuracies(), figure)

@@ -9,11 +9,11 @@ import click
 
 from skewbench import Error, names, paths
 from skewbench.bench import comm, comm_report, comm_results
+from skewbench.launch.progress import spinner
 from skewbench.report import answer, findings_report, layout, table, tuning
 from skewbench.report.result_table import METRICS, Grid
 from skewbench.report.sweep_results import SweepResults
 from skewbench.results.results_file import METRIC_PREFIX
-from skewbench.spinner import Spinner
 from skewbench.sweep import sweep_cases
 
 MAX_LINES = 80  # of tables in the terminal
@@ -101,7 +101,7 @@ def command(
     if clock == "simulated":
         clock = "virtual"  # its name in result files
     metric = names.canonical_name(metric, [*METRICS, "accuracy"])
-    with Spinner("Reading the runs"):
+    with spinner("Reading the runs"):
         sweep = load(sources)
         grid = Grid(sweep.cases, metric if metric in METRICS else "mean", clock)
         blocks = table.all_blocks(sweep, grid, target)
@@ -212,7 +212,7 @@ def write(
     sweep: SweepResults, grid: Grid, blocks: list[layout.Block], folder: Path, figure_formats: Sequence[str]
 ) -> None:
     """Writes the report, and says where it is."""
-    with Spinner("Drawing the figures"):
+    with spinner("Drawing the figures"):
         from skewbench.report import report  # Matplotlib is slow to load, and tables do not need it
 
         report.write(sweep, grid, blocks, folder, figure_formats)

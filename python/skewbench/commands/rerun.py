@@ -9,12 +9,11 @@ import click
 
 from skewbench import Error
 from skewbench.commands import shared
-from skewbench.launch.progress import duration, say
+from skewbench.launch.progress import duration, say, spinner
 from skewbench.report import layout
 from skewbench.results import liveness, stored
 from skewbench.results.results_file import Run
 from skewbench.results.stored import StoredRun
-from skewbench.spinner import Spinner
 from skewbench.sweep import sweep_cases
 from skewbench.sweep.expansion import expand
 from skewbench.sweep.runner import Runner, Settings, Task
@@ -100,7 +99,7 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
 
     Ctrl-C saves a checkpoint below ./results/runs/, and the same command resumes.
     """
-    with Spinner("Reading the stored runs"):
+    with spinner("Reading the stored runs"):
         original = find(run_id)
     say(f"Training the stored run {original.id} again:")
     click.echo(case_lines(original.case))

@@ -14,9 +14,8 @@ import click
 from skewbench import Error, atomic_file, paths
 from skewbench.commands.shared import Group, ProgramCommand, write_program_options
 from skewbench.data.graphs import by_delay, edge_list, programs, stl_fw
-from skewbench.launch.progress import advise
+from skewbench.launch.progress import advise, spinner
 from skewbench.report import layout
-from skewbench.spinner import Spinner
 from skewbench.sweep import driver
 
 SIZE_PREFIXES = {"": 1, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}
@@ -74,7 +73,7 @@ def write(
     text: str, train_options: dict, out: Path, workers: int, network: str | None, model: str, compute: str
 ) -> None:
     """Writes an edge list, describes it, and prints a command that trains on it. Raises Error if `out` exists."""
-    with Spinner("Describing the graph"):
+    with spinner("Describing the graph"):
         lines = summary(text, workers, network, model, compute)  # bad options leave no file
     atomic_file.write_text(out, text, overwrite=False)
     options = {"topology": f"file:{out}", "workers": workers, "network": network or False, **train_options}
@@ -113,7 +112,7 @@ def command() -> None:
 @command.command(cls=ProgramCommand, program="topology", hidden=True)
 def describe(options: tuple[str, ...]) -> None:
     """Print the edges, degrees, diameter and spectral gap of a topology."""
-    with Spinner("Analysing the topologies"):
+    with spinner("Analysing the topologies"):
         arguments = ["skewbench topology", *options]
         done = subprocess.run(arguments, executable=paths.program("topology"), capture_output=True)
     click.echo(done.stdout, nl=False)
@@ -125,7 +124,7 @@ def describe(options: tuple[str, ...]) -> None:
 @shared_options(needs_network=True)
 def tree(out: Path, workers: int, network: str, model: str, compute: str) -> None:
     """Write the minimum spanning tree of a network, by delay."""
-    with Spinner("Computing the spanning tree"):
+    with spinner("Computing the spanning tree"):
         edges = by_delay.spanning_tree(by_delay.delays(network, workers, size_in_bytes(model)))
     write(edge_list.format_edges(edges), {"algorithm": "relaysgd"}, out, workers, network, model, compute)
 
@@ -135,7 +134,7 @@ def tree(out: Path, workers: int, network: str, model: str, compute: str) -> Non
 @click.option("--directed", is_flag=True, help="Send one way only. A step then takes the mean delay, not the longest.")
 def tour(directed: bool, out: Path, workers: int, network: str, model: str, compute: str) -> None:
     """Write a low-delay ring for a network (Christofides, 2-opt)."""
-    with Spinner("Computing the tour"):
+    with spinner("Computing the tour"):
         order = by_delay.tour(by_delay.delays(network, workers, size_in_bytes(model)))
     text = edge_list.format_edges(by_delay.ring(order, directed), directed)
     write(text, {"algorithm": "d_psgd"}, out, workers, network, model, compute)
@@ -160,6 +159,6 @@ def learn_topology(
     """
     split = {name.replace("_", "-"): value for name, value in split.items() if value is not None}
     split["workers"] = workers
-    with Spinner("Learning the topology"):
+    with spinner("Learning the topology"):
         text = edge_list.format_weights(stl_fw.mixing_matrix(stl_fw.class_counts(split), degree))
     write(text, {"algorithm": "d_psgd", **split}, out, workers, network, model, compute)

@@ -8,9 +8,10 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterable, Iterator, Sequence
+from typing import IO
 
-from skewbench import spinner
 from skewbench.launch.launch import environment
+from skewbench.launch.progress import spinner
 from skewbench.launch.signals import end, send_signal, session_members
 
 # The message of comm/exchange/watchdog.cc. slurm_job.sh looks for it too.
@@ -47,7 +48,7 @@ def watch(process: subprocess.Popen, lines: Iterable[str]) -> Iterator[str]:
 def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
     """Runs a program, stops any processes that it leaves behind, and returns its exit code as a shell would."""
     sys.stdout.flush()
-    stdout = subprocess.PIPE if sys.stdout.isatty() else None  # a terminal shows the time between two lines
+    stdout = subprocess.PIPE if sys.stdout.isatty() else None  # a terminal shows a spinner between two lines
     process = subprocess.Popen(
         [str(part) for part in command],
         env=environment(on_device),
@@ -62,7 +63,7 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
     errors = _without_exit_report(watch(process, process.stderr))
     forwarders = [threading.Thread(target=sys.stderr.writelines, args=[errors], daemon=True)]
     if process.stdout:
-        forwarders.append(threading.Thread(target=spinner.print_lines, args=[process.stdout], daemon=True))
+        forwarders.append(threading.Thread(target=_print_lines, args=[process.stdout], daemon=True))
     for forwarder in forwarders:
         forwarder.start()
     try:
@@ -72,6 +73,15 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
         for forwarder in forwarders:
             forwarder.join(5)
     return code if code >= 0 else 128 - code
+
+
+def _print_lines(output: IO[str]) -> None:
+    while True:
+        with spinner("Working"):
+            line = output.readline()
+        if not line:
+            return
+        print(line, end="", flush=True)
 
 
 def _without_exit_report(lines: Iterable[str]) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Prints the progress of running cases: a line for each event, bars on a terminal, and the next command."""
+"""Prints the progress of running cases: a line for each event, bars or a spinner on a terminal, and the next command."""
 
 from __future__ import annotations
 
@@ -71,6 +71,20 @@ def _options_with_values(arguments: list[str]) -> list[str]:
         else:
             parts.append(word)
     return parts
+
+
+def spinner(text: str) -> contextlib.AbstractContextManager:
+    """Returns a context in which a terminal shows `text` beside a spinner, on stderr. Elsewhere it shows nothing."""
+    if not sys.stderr.isatty():
+        return contextlib.nullcontext()
+    from rich.console import Console
+    from rich.live import Live
+    from rich.status import Status
+    from rich.text import Text
+
+    # On its own, Status would send what is printed to stdout to stderr.
+    status = Status(Text(text), spinner="line")
+    return Live(status, console=Console(stderr=True, soft_wrap=True), transient=True, redirect_stdout=False)
 
 
 class Bars:

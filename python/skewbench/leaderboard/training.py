@@ -15,6 +15,7 @@ import numpy as np
 
 from skewbench import Error, paths
 from skewbench.launch import launch, processors
+from skewbench.launch.progress import spinner
 from skewbench.leaderboard import replay, scoring
 from skewbench.leaderboard.rules_file import Entry, Rules, Target, Workload, leaderboard_entries, setting_text
 from skewbench.report import cost_range
@@ -22,7 +23,6 @@ from skewbench.results import stored, user_code
 from skewbench.results.outcome import Outcome, state_text
 from skewbench.results.results_file import read_run
 from skewbench.results.run import Run
-from skewbench.spinner import Spinner
 from skewbench.sweep import case_state, current_task, driver, driver_log, inputs, sweep_cases, sweeps
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import Sweep, cases_of
@@ -228,8 +228,8 @@ def core_seconds(trials: list[Trial]) -> float:
     probes: dict[tuple[str, str, str], Case] = {}
     for trial in trials:
         probes.setdefault((trial.entry.name, trial.case.config["model"], trial.case.config["workers"]), trial.case)
-    with Spinner("Estimating the time to train") as spinner, ThreadPoolExecutor(processors.pool_size()) as pool:
-        costs = dict(zip(probes, spinner.over(pool.map(_probe, probes.values()), len(probes))))
+    with spinner("Estimating the time to train"), ThreadPoolExecutor(processors.pool_size()) as pool:
+        costs = dict(zip(probes, pool.map(_probe, probes.values())))
     seconds = 0.0
     for trial in trials:
         config = trial.case.config
@@ -323,6 +323,6 @@ def _simulate(group: LeaderboardRuns, networks: list[str], replay_on: Replay, ru
 
     threads = min(processors.pool_size(), len(networks))
     parts = [networks[first::threads] for first in range(threads)]
-    with Spinner(f"Timing the runs of {workload.name}") as spinner, ThreadPoolExecutor(processors.pool_size()) as pool:
-        list(spinner.over(pool.map(time_on, parts), len(parts)))
+    with spinner(f"Timing the runs of {workload.name}"), ThreadPoolExecutor(processors.pool_size()) as pool:
+        list(pool.map(time_on, parts))
     return scoring.WorkloadResult(workload, networks, list(entries.values()), rules)

@@ -10,10 +10,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from skewbench import Error, file_names
-from skewbench.launch.progress import duration, say
+from skewbench.launch.progress import duration, say, spinner
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
-from skewbench.spinner import Spinner
 from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import Sweep, cases_of, check_tasks, expand
@@ -53,7 +52,7 @@ def load(file: SweepFile, only: str, build_tasks: bool = False) -> Sweep:
 
     With `build_tasks`, it runs the user's task(), to check that it is the one that was tuned.
     """
-    with Spinner("Preparing the cases"):
+    with spinner("Preparing the cases"):
         check_rates(file, build_tasks)
         sweep = Part(file, only).sweep(untuned="error")
     if not sweep.cases:
@@ -191,7 +190,7 @@ def explain_kept_results(outcomes: list[Outcome]) -> None:
 
 def read_outcomes(sweep: Sweep, snapshot: case_state.Folder, build_tasks: bool = False) -> list[Outcome]:
     """Returns the outcome of each case. With `build_tasks`, it runs the user's task(), as the runner would."""
-    with Spinner("Reading the results"):
+    with spinner("Reading the results"):
         outcomes = sweep_cases.find_cases(sweep.cases, snapshot)
         if build_tasks:
             outcomes = list(map(current_task.checked, sweep.cases, outcomes))

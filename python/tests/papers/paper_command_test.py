@@ -6,19 +6,13 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from skewbench import Error, spinner
+from skewbench import Error
 from skewbench.commands.paper import command
 from skewbench.papers import comparison, published, summary
 from skewbench.papers.status import ReproductionStatus
 from skewbench.report import layout
 from skewbench.sweep import sweep_cases
 from tests.fixture import write_file
-
-
-@pytest.fixture(autouse=True)
-def no_progress_lines(monkeypatch):
-    """On a busy machine they would appear in the output, with which CliRunner merges stderr."""
-    monkeypatch.setattr(spinner, "LINE_SECONDS", 3600)
 
 
 def paper(*arguments):
