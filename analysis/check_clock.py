@@ -99,7 +99,7 @@ def measure_sample_time(task: str) -> float:
 def predicted_seconds(options: str, after: int, until: int) -> float:
     """Returns the simulated time from the end of step `after` to the end of step `until`."""
     run = train_here(f"{options} --epochs {until}steps --eval-every {after}steps")
-    clock = dict(zip(run.rows["step"], run.seconds("virtual")))
+    clock = dict(zip(run.rows["step"], run.seconds("simulated")))
     return float(clock[until] - clock[after])
 
 

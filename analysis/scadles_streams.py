@@ -48,7 +48,7 @@ def published_kb(stream: str, fraction: str) -> tuple[float, float]:
 
 def seconds_between_evaluations(run: Run) -> float:
     """Returns the mean simulated seconds between two evaluations. Like Fig. 6, it starts at the first of them."""
-    after_start = run.seconds("virtual")[1:]
+    after_start = run.seconds("simulated")[1:]
     return np.diff(after_start).mean()
 
 

@@ -29,6 +29,7 @@ from skewbench.pytorch import assignments
 from skewbench.report import evaluations
 from skewbench.results import outdated_tasks, results_file, user_code
 from skewbench.results.outcome import Outcome
+from skewbench.results.run import CLOCK, OLD_CLOCK
 from skewbench.results.stored import StoredRun
 from skewbench.sweep import case_state, current_task, driver_log, grid, runner, sweep_cases
 from skewbench.sweep.grid import Request
@@ -357,7 +358,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         raise Error(f"there is no result in {', '.join(files)}")
     old = sum(case.required_run.has_old_clock for case in results.cases)
     if old:
-        results.notes.append(f"virtual_seconds is NaN for {old} runs: they were {results_file.OLD_CLOCK}")
+        results.notes.append(f"virtual_seconds is NaN for {old} runs: they were {OLD_CLOCK}")
     for note in results.notes:
         warnings.warn(note, stacklevel=2)
     if by:
@@ -384,7 +385,7 @@ def _frame_by(outcomes: list[Outcome], by: str) -> pandas.DataFrame:
         progress = {name: run.rows[name][evaluation] for name in ("epoch", "step")}
         values = {name: table.ravel() for name, table in columns.items()}
         if run.has_old_clock:
-            values.pop(results_file.CLOCK, None)
+            values.pop(CLOCK, None)
         identity = {"file": str(run.path), "case": outcome.case, "state": outcome.state}
         identity["build"] = run.environment.get("build", "")
         frames.append(pandas.DataFrame({**progress, by: number, **values, **identity}))

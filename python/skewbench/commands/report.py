@@ -13,7 +13,7 @@ from skewbench.launch.progress import spinner
 from skewbench.report import answer, findings_report, layout, table, tuning
 from skewbench.report.result_table import METRICS, Grid
 from skewbench.report.sweep_results import SweepResults
-from skewbench.results.results_file import METRIC_PREFIX
+from skewbench.results.run import METRIC_PREFIX
 from skewbench.sweep import sweep_cases
 
 MAX_LINES = 80  # of tables in the terminal
@@ -98,8 +98,6 @@ def command(
         _report_benchmark(benchmarks, table_name, format, out, figure_formats)
         return
 
-    if clock == "simulated":
-        clock = "virtual"  # its name in result files
     metric = names.canonical_name(metric, [*METRICS, "accuracy"])
     with spinner("Reading the runs"):
         sweep = load(sources)

@@ -12,7 +12,7 @@ from skewbench.commands import shared
 from skewbench.launch.progress import duration, say, spinner
 from skewbench.report import layout
 from skewbench.results import liveness, stored
-from skewbench.results.results_file import Run
+from skewbench.results.run import Run
 from skewbench.results.stored import StoredRun
 from skewbench.sweep import sweep_cases
 from skewbench.sweep.expansion import expand
@@ -121,8 +121,6 @@ def command(run_id: str, ranks: int | None, overrides: list[str]) -> None:
         say(VALUES_MATCH if original.has_old_clock else BIT_IDENTICAL)
         return
     say(f"Mismatch in {differences_text(differences)}.")
-    if original.diverged and again.diverged:
-        say("Both runs diverged. Version 1.0 ended such a run some steps earlier, so the last evaluation may differ.")
     if original.row["build"] != again.environment["build"]:
         say("The sources have changed since the stored run. docs/changelog.md lists the methods that have changed.")
     say("Another instruction set, compiler or oneDNN may round differently.")

@@ -74,11 +74,6 @@ class Workload:
         """The name under which its runs are kept."""
         return f"leaderboard-{self.name}"
 
-    @property
-    def legacy_sweep(self) -> str:
-        """The name under which earlier versions stored its runs."""
-        return f"race-{self.name}"
-
     def case(self, setting: dict, seed: int) -> dict:
         """Returns the driver's options for a run that ends at `stop_at`, or with the budget."""
         options = self._case(setting, seed, self.samples)

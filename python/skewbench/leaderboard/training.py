@@ -66,8 +66,7 @@ class LeaderboardRuns:
         grid = [options | {"comm-trace": True} for _, _, options in specs]
         file = SweepFile({"name": workload.sweep, "grid": grid}, path="the leaderboard")
         cases = cases_of(file, grid)
-        stored_runs = stored.runs(workload.sweep) + stored.runs(workload.legacy_sweep)
-        known = stored.checked_outcomes(stored_runs, {case.name: case.build_hash for case in cases})
+        known = stored.checked_outcomes(stored.runs(workload.sweep), {case.name: case.build_hash for case in cases})
         self.trials = []
         for (entry, setting, _), case in zip(specs, cases):
             if ".py@" in case.config["algorithm"]:  # hidden shared state would be communication at no cost

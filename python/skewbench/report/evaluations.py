@@ -24,7 +24,7 @@ def evaluation_rows(case: Outcome) -> list[dict]:
         short_name = name.removeprefix(METRIC_PREFIX)
         is_taken = short_name in {*columns, *run.recorded, *case.options, "case", "state", *ORIGIN}  # as "precision" is
         columns[name if is_taken else short_name] = means
-    columns[CLOCK] = run.seconds("virtual")  # the slowest worker, not the mean
+    columns[CLOCK] = run.seconds("simulated")  # the slowest worker, not the mean
     options = {name: case.options[name] for name in sorted(case.options.keys() - NOT_PART_OF_A_CASE)}
     identity = {"case": case.case, "state": case.state, **options, "mean_route_taken": run.mean_route}
     origin = dict(zip(ORIGIN, [run.worker_counts[0], run.environment.get("build", ""), "; ".join(warnings(case))]))

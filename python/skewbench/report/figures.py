@@ -524,7 +524,7 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
         shown["payload down, from the centre to a worker (MB)"] = down
     shown = {description: values for description, values in shown.items() if np.isfinite(values).any()}
 
-    across = _time(grid) if grid.clock == "virtual" and not run.has_old_clock else EPOCHS
+    across = _time(grid) if grid.clock == "simulated" and not run.has_old_clock else EPOCHS
     x = across.values(run)
     figure, panels, _ = figure_style.panels(len(shown), across.label, height=1.7, gap=0.65)
     for panel, (description, values) in zip(panels, shown.items()):

@@ -61,7 +61,7 @@ def curve(run: Run, metric: str) -> np.ndarray:
             raise Error(f"the metric payload_up needs the topology star, not {run.config['topology']}")
         return up_and_down[:, 0]
     if metric == "virtual_seconds":
-        return run.seconds("virtual")
+        return run.seconds("simulated")
     if metric == "steps":
         return run.rows["step"]
     recorded = run.recorded_means()

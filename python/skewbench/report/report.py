@@ -100,7 +100,7 @@ def _facts(case: Outcome) -> dict[str, str]:
         facts["payload per worker"] = bytes_text(run.payload_per_worker()[-1])
         facts["wire bytes per worker"] = bytes_text(run.rows["wire_bytes"][-1].mean())
         facts["training time"] = time_text(run.seconds()[-1])
-        facts["simulated time"] = time_text(run.seconds("virtual")[-1])
+        facts["simulated time"] = time_text(run.seconds("simulated")[-1])
         for phase in PHASES:
             facts[f"{phase}, slowest rank"] = time_text(run.rows[f"seconds_{phase}"][-1].max())
     facts |= run.topology | run.model | run.environment

@@ -27,7 +27,7 @@ METRICS = {
     "top5": "mean worker's top 5",
     "own": "mean worker on its own test samples",
 }
-CLOCKS = {"measured": "training time", "virtual": "simulated time"}
+CLOCKS = {"measured": "training time", "simulated": "simulated time"}
 CLOCK_OPTIONS = ("sample-time", "network", "mean-route", "latency", "bandwidth", "stream")  # of the simulation
 MAIN_OPTIONS = ("algorithm", "norm", "topology")
 STRONGER_IF_SMALLER = ("dirichlet", "dirichlet-published", "classes", "quantity")  # skews, by their argument
@@ -146,7 +146,7 @@ class Cell:
         """Returns the `cost`, "payload" or one of CLOCKS, until the accuracy `metric` reached `target`."""
         if not self.finished:
             return self._state_text()
-        if cost == "virtual" and any(run.has_old_clock for run in self.finished):
+        if cost == "simulated" and any(run.has_old_clock for run in self.finished):
             return "-"
         reached = [run for run in self.finished if stopping.reaching(run, target, metric) is not None]
         missed = [run for run in self.finished if stopping.reaching(run, target, metric) is None]
@@ -197,7 +197,7 @@ class Grid:
     """All cases of a sweep, as `rows` and `skews`, the weakest skew first.
 
     `metric`, a key of METRICS, is the accuracy that figures and the answer show.
-    `clock` is a key of CLOCKS. By default it is virtual if a case sets that clock or has no measured times.
+    `clock` is a key of CLOCKS. By default it is simulated if a case sets that clock or has no measured times.
     """
 
     def __init__(self, cases: Iterable[Outcome], metric: str = "mean", clock: str | None = None) -> None:
@@ -253,7 +253,7 @@ class Grid:
     @property
     def timed_runs(self) -> list[Run]:
         """The runs whose times on `clock` may be shown."""
-        return [run for run in self.runs if self.clock != "virtual" or not run.has_old_clock]
+        return [run for run in self.runs if self.clock != "simulated" or not run.has_old_clock]
 
     @property
     def has_times(self) -> bool:
@@ -310,7 +310,7 @@ class Grid:
     def _default_clock(self) -> str:
         is_set = any(f"/{option}=" in case.case for case in self.cases for option in CLOCK_OPTIONS)
         is_untimed = any(np.isnan(run.seconds()).all() for run in self.runs)  # as stored runs are
-        return "virtual" if is_set or is_untimed else "measured"
+        return "simulated" if is_set or is_untimed else "measured"
 
     def _skew_order(self, skew: str) -> tuple:
         """Sorts iid first, then by measured skew if it is known, then by family and strength."""

@@ -18,7 +18,7 @@ import numpy as np
 from skewbench import Error
 from skewbench.hdf5_file import open_datasets, open_hdf5, read_attributes
 from skewbench.results.liveness import writer_may_live
-from skewbench.results.run import CLOCK, COLUMNS, METRIC_PREFIX, OLD_CLOCK, Run  # noqa: F401
+from skewbench.results.run import COLUMNS, Run
 
 SCHEMA = 3
 READ_TIMEOUT = 60.0  # seconds; a normal read takes a few thousandths

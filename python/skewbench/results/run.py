@@ -231,11 +231,11 @@ class Run:
         return np.stack([leaves.mean(axis=1), centre / leaves.shape[1]], axis=1)
 
     def seconds(self, clock: str = "measured") -> np.ndarray:
-        """[E] seconds so far: "measured" wall time without evaluation, or the slowest worker's "virtual" time.
+        """[E] seconds so far: "measured" wall time without evaluation, or the slowest worker's "simulated" time.
 
         Times that the run lacks are NaN, and so are those of the old clock.
         """
-        if clock != "virtual":
+        if clock != "simulated":
             return self.rows["seconds_total"] - self.rows["seconds_evaluation"].max(axis=1)
         if CLOCK not in self.recorded or self.has_old_clock:
             return np.full(self.evaluations, np.nan)

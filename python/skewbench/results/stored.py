@@ -443,7 +443,7 @@ def _kept_evaluations(run: Run) -> np.ndarray:
 
 def _recorded(run: Run) -> dict[str, np.ndarray]:
     recorded = run.recorded_means()
-    recorded[CLOCK] = run.seconds("virtual")
+    recorded[CLOCK] = run.seconds("simulated")
     up_and_down = run.payload_up_and_down()
     if up_and_down is not None:
         recorded.update(zip(STAR, up_and_down.T))

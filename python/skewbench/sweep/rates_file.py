@@ -27,7 +27,7 @@ class Rate(NamedTuple):
     key: str
     value: float
     case: dict[str, str]  # the options that the key does not state
-    trials: dict[str, str]  # the [tune] table; empty if the file does not say what it was tuned for
+    trials: dict[str, str]  # the [tune] table
     defaults: dict[str, str]  # the driver's values of the options and parameters that the case does not state
     sources: list[user_sources.Source]  # the user's modules and task, as the trials found them
 
@@ -39,7 +39,7 @@ def read(path: Path | None) -> list[Rate]:
     content = read_toml(path, MAX_BYTES)
     rates = []
     try:
-        for section in [*content.pop("tuned", []), {"case": {}, "trials": {}, "rates": content}]:
+        for section in content.get("tuned", []):
             sources = user_sources.parse(" ".join(section.get("sources", [])))
             case = {name: str(value) for name, value in section["case"].items()}
             trials = {name: str(value) for name, value in section["trials"].items()}

@@ -190,8 +190,6 @@ class SweepFile:
 
     def _changes(self, rate: rates_file.Rate, choice: dict) -> list[str]:
         """Returns a phrase for each difference between a choice and the case that a learning rate was tuned for."""
-        if not rate.trials:
-            return ["the rates file does not name its case"]
         inherited = {"holdout": self._tuned_case(choice).get("holdout", "0")}
         trial_changes = rates_file.differences(inherited | rate.trials, inherited | self._trials(choice))
         phrases = {name: f"in the trials {phrase}" for name, phrase in trial_changes.items()}

@@ -48,7 +48,7 @@ def test_a_result(folder, name, state, count):
     assert run.payload_per_worker().tolist() == PAYLOAD[:count]
     assert run.accuracy_percent() == pytest.approx([100 / 3] + [100] * (count - 1))
     assert run.accuracy_by_class[0].tolist() == [1, 0, 0]
-    assert run.seconds("virtual")[4] == pytest.approx(16.117708224)
+    assert run.seconds("simulated")[4] == pytest.approx(16.117708224)
     assert run.class_histogram.tolist() == [[32, 0, 0], [0, 32, 0], [0, 0, 32]]
 
 
@@ -65,7 +65,7 @@ def test_a_checkpoint_resumes_though_the_defaults_of_its_case_have_changed(folde
     assert run.payload_per_worker().tolist() == PAYLOAD
     assert run.rows["loss_of_average"] == pytest.approx(LOSSES, rel=1e-3)
     assert run.rows["consensus_distance"][-1] == pytest.approx(8.3616e-05, rel=0.05)
-    assert run.seconds("virtual")[-1] == pytest.approx(24.176665408)
+    assert run.seconds("simulated")[-1] == pytest.approx(24.176665408)
 
 
 def test_a_saved_model_and_a_partition_start_a_run(folder, cli):
@@ -102,7 +102,7 @@ def test_stored_runs(folder):
     assert gossip.accuracy_percent() == pytest.approx([12.5, 89.6875, 92.8125])
     assert diloco.accuracy_percent("worst") == pytest.approx([12.5, 25, 76.25])
     assert diloco.accuracy_percent("worst_class") == pytest.approx([0, 60, 40])
-    assert diloco.seconds("virtual") == pytest.approx([0, 0.02, 0.040218432])
+    assert diloco.seconds("simulated") == pytest.approx([0, 0.02, 0.040218432])
     assert diloco.payload_per_worker().tolist() == [0, 0, 576]
     assert diloco.class_histogram[0].tolist() == [0, 0, 0, 0, 19, 20, 1, 0]
     assert "between two averages" in diloco.environment["warning"]

@@ -5,7 +5,6 @@ import dataclasses
 import gzip
 import itertools
 import re
-import shutil
 import statistics
 
 import pytest
@@ -51,7 +50,7 @@ def test_a_stored_run_takes_the_time_of_a_real_one_and_one_more_mean(tmp_path, m
     assert len((tmp_path / "stored/tiny.timetables.jsonl").read_text().splitlines()) == 1
 
     on_edge = {"network": "edge", "mean-route": "direct", "algorithm": "fedavg:every=4", "epochs": "8steps"}
-    seconds = trained(fedavg | on_edge | {"eval-every": "1steps"}, tmp_path / "real.h5").seconds("virtual")
+    seconds = trained(fedavg | on_edge | {"eval-every": "1steps"}, tmp_path / "real.h5").seconds("simulated")
     all_reduce_seconds = seconds[4] - seconds[3] - seconds[1]
     assert all_reduce_seconds > 0.05
     assert replayed(stored.runs("tiny")[1], "edge") == pytest.approx(seconds[6] + all_reduce_seconds, rel=1e-12)
@@ -112,7 +111,7 @@ def test_each_stored_trace_gives_the_simulated_time_of_its_run(name):
         "topology", "--replay", "--network=ethernet", "--workers", workload.workers, given=request
     )
     seconds = [float(line.split()[1]) for line in printed.splitlines()]
-    assert seconds == pytest.approx([run.seconds("virtual")[-1] for run in runs], rel=1e-7)
+    assert seconds == pytest.approx([run.seconds("simulated")[-1] for run in runs], rel=1e-7)
 
 
 def test_the_leaderboard_on_a_users_links_trains_nothing(cli, tmp_path):
@@ -185,15 +184,6 @@ def test_a_users_entry_does_not_mix_stored_runs_with_new_ones():
     mine = dataclasses.replace(baseline, name="mine", settings={"mlp16": [setting, setting | {"lr": 0.0123}]})
     group = training.LeaderboardRuns.for_entries(RULES.workloads["mlp16"], [baseline, mine], RULES)
     assert [trial.entry.name for trial in group.unstored()] == ["mine"] * 2 * len(RULES.seeds)
-
-
-def test_runs_stored_under_the_former_name_are_read(tmp_path, monkeypatch):
-    for path in stored.SHIPPED.glob("leaderboard-gpt.*"):
-        shutil.copy(path, tmp_path / path.name.replace("leaderboard", "race"))
-    monkeypatch.setattr(stored, "SHIPPED", tmp_path / "none")
-    monkeypatch.setattr(stored, "FOLDER", tmp_path)
-    group = training.LeaderboardRuns.for_entries(RULES.workloads["gpt"], ENTRIES[:1], RULES)
-    assert training.simulate(group, ["ethernet"], "best", RULES).can_be_scored
 
 
 def test_python_algorithms_repeat_every_step_in_the_replica(tmp_path):

@@ -44,7 +44,7 @@ def test_time_on_prints_the_simulated_time_of_a_real_run(tmp_path, option, sourc
     drive(options | {"network": "edge", "out": tmp_path / "real.h5"})
     real = read_run(tmp_path / "real.h5")
     rows = list(csv.DictReader(drive(options | {"time-on": "edge"}).splitlines()))
-    assert [float(row["virtual_seconds"]) for row in rows] == real.seconds("virtual")[1:].tolist()
+    assert [float(row["virtual_seconds"]) for row in rows] == real.seconds("simulated")[1:].tolist()
     assert [float(row["payload_bytes"]) for row in rows] == real.payload_per_worker()[1:].tolist()
 
 

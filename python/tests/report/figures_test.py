@@ -204,7 +204,7 @@ def test_scaling_has_no_panel_without_data(runs):
     for workers in ("2", "4"):
         runs.write(options={"workers": workers}, old_clock=True)
         runs.write(options={"workers": workers, "skew": "label:100"}, old_clock=True, verdict="DIVERGED")
-    (panel,) = figures.by_workers(runs.grid(clock="virtual")).figure.axes
+    (panel,) = figures.by_workers(runs.grid(clock="simulated")).figure.axes
     assert (panel.get_title(), panel.get_ylabel()) == ("iid", "test accuracy (%)")
 
 

@@ -85,7 +85,7 @@ def test_a_target_that_only_some_seeds_reach_is_said_in_words(runs):
 def test_time_is_simulated_on_request_or_if_a_case_sets_that_clock(runs):
     runs.write(RISING)  # by the simulated time, the slower worker takes 2 s for an epoch
     assert re.search(r"training time:\n.*\nD-PSGD +8\.00 s to 16\.0 s", runs.text())
-    assert re.search(r"simulated time:\n.*\nD-PSGD +2\.00 s to 4\.00 s", runs.text(clock="virtual"))
+    assert re.search(r"simulated time:\n.*\nD-PSGD +2\.00 s to 4\.00 s", runs.text(clock="simulated"))
     runs.write(RISING, {"algorithm": "scadles", "stream": "uniform38"})
     assert re.search(r"simulated time:\n.*\nD-PSGD .* 4\.00 s\nScaDLES +uniform38 .* 4\.00 s", runs.text())
     assert "training time:" in runs.text(clock="measured")

@@ -49,14 +49,14 @@ def test_recorded_values_may_have_any_name_and_range(write):
     run = read_run(write(recorded={"accuracy_loss": (description, values)}))
     np.testing.assert_equal(run.recorded["accuracy_loss"], values)
     assert run.descriptions["accuracy_loss"] == description
-    np.testing.assert_allclose(run.seconds("virtual"), [0, 2, 4])  # of the slower worker
+    np.testing.assert_allclose(run.seconds("simulated"), [0, 2, 4])  # of the slower worker
 
 
 def test_a_recorded_value_without_a_description_is_kept(write):
     path = write()
     with h5py.File(path, "a") as file:
         del file["recorded/virtual_seconds"].attrs["sentence"]
-    np.testing.assert_allclose(read_run(path).seconds("virtual"), [0, 2, 4])
+    np.testing.assert_allclose(read_run(path).seconds("simulated"), [0, 2, 4])
 
 
 def test_label_skew_of_equal_and_of_disjoint_classes(write):

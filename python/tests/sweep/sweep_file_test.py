@@ -122,7 +122,7 @@ def test_a_learning_rate_ends_with_an_edit_of_a_file_of_its_case(half_tuned, tmp
 
 def test_a_learning_rate_without_its_case_is_refused(half_tuned):
     half_tuned.rates_path.write_text('"skew=iid" = 0.2')
-    with pytest.raises(Error, match="does not name its case"):
+    with pytest.raises(Error, match="skew=iid.*run `skewbench sweep tune"):
         expand(half_tuned)
 
 
