@@ -1,4 +1,4 @@
-"""Case-insensitive lookup of names, with suggestions for misspelt ones, and lists of names for messages."""
+"""Case-insensitive lookup of names, with suggestions for misspelt ones, and lists and counts for messages."""
 
 from __future__ import annotations
 
@@ -57,6 +57,11 @@ def choose(what: str, typed: str, known: Collection[str]) -> str:
 def plain(name: str) -> str:
     """Returns the letters and digits of a name in lower case, so that "Local SGD" equals "local_sgd"."""
     return re.sub("[^a-z0-9]", "", name.lower())
+
+
+def counted(count: float, noun: str) -> str:
+    """Returns a text such as "1 host" or "2 hosts"."""
+    return f"1 {noun}" if count == 1 else f"{count:.15g} {noun}s"
 
 
 def first_few(values: Iterable) -> str:

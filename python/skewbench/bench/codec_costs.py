@@ -7,7 +7,7 @@ import math
 
 from skewbench.bench import comm_results, compare_comm
 from skewbench.bench.comm_results import AXES, CommResult, axis_text, grouped, why_noisy
-from skewbench.report.layout import Block, time_text
+from skewbench.report.layout import Block, bandwidth_text, time_text
 
 SETTINGS = [*(axis for axis in AXES if axis != "operation"), "hosts"]
 PREFIXES = {"workers": "n", "ranks": "r", "hosts": "h"}  # as in the name of a case
@@ -201,4 +201,4 @@ def break_even_text(bytes_per_second: float) -> str:
         return "no saving"
     if bytes_per_second == math.inf:
         return "always pays"
-    return comm_results.bandwidth_text(bytes_per_second)
+    return bandwidth_text(bytes_per_second)

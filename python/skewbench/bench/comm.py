@@ -17,6 +17,7 @@ from skewbench.bench.target import RESULTS, Step, Target
 from skewbench.launch import foreground, processors
 from skewbench.launch.progress import advise, spinner
 from skewbench.limits import MAX_RANKS, require_at_most
+from skewbench.names import counted
 from skewbench.option_values import option_value
 from skewbench.paths import relative
 from skewbench.report import layout
@@ -189,7 +190,7 @@ def quick_table(result: comm_results.CommResult) -> layout.Block:
         *comm_results.noise_notes(result.rows),
         f"At least {samples} samples each, all verified. `skewbench bench comm` times more.",
     ]
-    title = f"Median time of one round on {comm_results.counted(result.rows[0]['ranks'], 'MPI rank')}, by vector size"
+    title = f"Median time of one round on {counted(result.rows[0]['ranks'], 'MPI rank')}, by vector size"
     return layout.Block(title, ["operation", "transport", "workers", *sizes], rows, labels=2, notes=notes)
 
 

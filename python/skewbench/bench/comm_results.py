@@ -11,7 +11,8 @@ import h5py
 
 from skewbench import Error
 from skewbench.hdf5_file import open_hdf5, read_attributes
-from skewbench.report.layout import bytes_text, time_text
+from skewbench.names import counted
+from skewbench.report.layout import time_text
 
 AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
 COLUMNS = {*AXES, "case", "verdict", "oversubscribed", "t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share"}
@@ -93,11 +94,6 @@ def size_text(count: int) -> str:
     return min(texts, key=len)
 
 
-def bandwidth_text(bytes_per_second: float) -> str:
-    """Formats a link's bandwidth in bits, with three digits: 9.81 Mbit/s."""
-    return bytes_text(8 * bytes_per_second).replace("B", "bit/s")
-
-
 def error_text(error: float) -> str:
     """Formats a codec's relative error, which may be NaN: 0.0017, 0.60."""
     if math.isnan(error):
@@ -108,11 +104,6 @@ def error_text(error: float) -> str:
 def axis_text(axis: str, row: dict) -> str:
     """Formats a row's value of one of AXES."""
     return size_text(row[axis]) if axis == "bytes" else str(row[axis])
-
-
-def counted(count: int, noun: str) -> str:
-    """Returns a text such as "1 host" or "2 hosts"."""
-    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def operation_text(row: dict) -> str:

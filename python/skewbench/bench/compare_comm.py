@@ -17,7 +17,7 @@ import re
 from skewbench import Error
 from skewbench.bench import comm_results
 from skewbench.bench.comm_results import AXES, SERIES, CommResult, has_times, median_text, noise_notes, why_noisy
-from skewbench.names import first_few
+from skewbench.names import counted, first_few
 from skewbench.report import layout
 
 SAME_WITHIN = 1.05
@@ -125,7 +125,7 @@ def _pairs(a: list[dict], b: list[dict]) -> list[tuple[dict, dict]]:
 
 def _table(pairs: list[tuple[dict, dict]]) -> layout.Block:
     first = pairs[0][0]
-    workers = comm_results.counted(first["workers"], "worker")
+    workers = counted(first["workers"], "worker")
     title = f"{comm_results.operation_text(first)}, {first['transport']}: {workers} on {comm_results.ranks_text(first)}"
     rows = [[comm_results.size_text(left["bytes"]), *_cells(left, right)] for left, right in pairs]
     return layout.Block(title, ["size", "A", "B", "B / A", ""], rows)

@@ -7,9 +7,9 @@ from statistics import median_high, median_low
 from typing import NamedTuple
 
 from skewbench import Error
-from skewbench.bench.comm_results import CommResult, bandwidth_text
+from skewbench.bench.comm_results import CommResult
 from skewbench.names import first_few
-from skewbench.report.layout import Block, time_text
+from skewbench.report.layout import Block, bandwidth_text, time_text
 
 # A link is slow if it is worse than the reference by more than one of these factors.
 BANDWIDTH_FACTOR = 2

@@ -1,4 +1,4 @@
-"""Prints the progress of running cases: a line for each event, bars or a spinner on a terminal, and the next command."""
+"""Prints the progress of running cases: a line for each event, bars or a spinner, and the next command."""
 
 from __future__ import annotations
 

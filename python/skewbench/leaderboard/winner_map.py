@@ -36,7 +36,7 @@ def draw(results: list[WorkloadResult], latencies: Sequence[float], bandwidths: 
             panel.set_title(f"{result.workload.name}: fastest to {result.workload.target}")
             panel.set(xlim=(-0.5, len(latencies) - 0.5), ylim=(-0.5, len(bandwidths) - 0.5))
             panel.set_xticks(range(len(latencies)), [f"{1000 * latency:g}" for latency in latencies])
-            panel.set_yticks(range(len(bandwidths)), [_bandwidth_text(bandwidth) for bandwidth in bandwidths])
+            panel.set_yticks(range(len(bandwidths)), [layout.bandwidth_text(bits / 8) for bits in bandwidths])
         for panel in axes[::2]:
             panel.set_ylabel("bandwidth of a worker")
         figure.text(0, 1.1, layout.wrap(CAPTION, width=112), va="bottom")
@@ -72,7 +72,3 @@ def _is_first_with_every_seed(winner: EntryResult, result: WorkloadResult, netwo
         if winner.seconds(network, seed) > min(entry.seconds(network, seed) for entry in result.entries):
             return False
     return True
-
-
-def _bandwidth_text(bits: float) -> str:
-    return f"{bits / 1e9:g} Gbit/s" if bits >= 1e9 else f"{bits / 1e6:g} Mbit/s"

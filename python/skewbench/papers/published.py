@@ -12,6 +12,7 @@ from pathlib import Path
 
 from skewbench import Error, names, paths, table_file
 from skewbench.limits import MAX_CASES, require_at_most
+from skewbench.names import counted
 from skewbench.papers import published_steps
 from skewbench.papers.published_steps import PublishedSteps
 from skewbench.report import metrics
@@ -77,7 +78,7 @@ class PublishedCell:
     def margin_text(self) -> str:
         if not self.is_accuracy:
             return f"{self.margin:g} %"
-        return "1 point" if self.margin == 1 else f"{self.margin:g} points"
+        return counted(self.margin, "point")
 
     def learning_rate(self, seed: int) -> str | None:
         """Returns the published or assumed learning rate for a seed, or None."""

@@ -11,6 +11,7 @@ from pathlib import Path
 import numpy as np
 
 from skewbench import Error
+from skewbench.names import counted
 from skewbench.report import curves, figure_style, findings_report, methods, speed_up, table, tuning, worker_graphs
 from skewbench.report.curves import Curve, Quantity
 from skewbench.report.figure_style import QUIET, LineEnd, patches, plt, ticker, transforms
@@ -166,12 +167,8 @@ def _graph_name(run: Run) -> str:
     return "no links" if topology == "none" else methods.topology_name(topology).partition("@")[0]
 
 
-def _workers_text(count: int) -> str:
-    return "1 worker" if count == 1 else f"{count} workers"
-
-
 def _graph_subtitle(run: Run) -> str:
-    workers = _workers_text(int(run.config["workers"]))
+    workers = counted(int(run.config["workers"]), "worker")
     return workers if run.class_histogram is None else f"{workers}, {stated_skew(run.config)}"
 
 
@@ -317,7 +314,7 @@ def _skew_panels(
     columns = len(counts) if len(counts) <= 4 else 3
     figure, panels, _ = figure_style.panels(len(counts), "", columns, width, height, gap=0.2, sharey=True)
     for panel, count in zip(panels, counts):
-        panel.set(title=_workers_text(count), xlim=(-0.5, len(skews) - 0.5))
+        panel.set(title=counted(count, "worker"), xlim=(-0.5, len(skews) - 0.5))
         panel.set_xticks(range(len(skews)), labels, fontsize=8.5)
         panel.grid(axis="x", visible=False)
     return figure, panels, columns

@@ -134,6 +134,11 @@ def bytes_text(count: float) -> str:
     return f"{count:.3g} TB"
 
 
+def bandwidth_text(bytes_per_second: float) -> str:
+    """Formats a link's bandwidth in bits, with three digits: 9.81 Mbit/s."""
+    return bytes_text(8 * bytes_per_second).replace("B", "bit/s")
+
+
 def time_text(seconds: float) -> str:
     """Formats a time with three digits: 4.04 ms."""
     if seconds == 0:

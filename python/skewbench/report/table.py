@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from skewbench.names import counted
 from skewbench.report import cost_range, methods, speed_up, stopping, table_notes, tuning
 from skewbench.report.cost_range import Range
 from skewbench.report.layout import Block, bytes_text, listed
@@ -64,7 +65,7 @@ def heading(sweep: SweepResults, grid: Grid, settings: tuple[str, ...] = SETTING
             continue
         parts.append(_setting_text(option, values[0]))
     title = f"{sweep.name}: {', '.join(parts)}" if parts else sweep.name
-    count = "1 case" if len(grid.cases) == 1 else f"{len(grid.cases)} cases"
+    count = counted(len(grid.cases), "case")
     return [title, f"{count}: {tally(grid.cases) or 'no results yet'}"]
 
 

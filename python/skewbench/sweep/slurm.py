@@ -19,6 +19,7 @@ from pathlib import Path
 
 from skewbench import Error, atomic_file
 from skewbench.launch.progress import WIDTH, note, say
+from skewbench.names import counted
 from skewbench.paths import BUILD, relative
 from skewbench.results import liveness
 from skewbench.sweep import case_state, sweep_cases, sweeps
@@ -151,14 +152,10 @@ class JobArray:
 
     def size_text(self) -> str:
         """Returns a text such as "24 cases, 8 in parallel"."""
-        text = _count(len(self.lines), "case")
+        text = counted(len(self.lines), "case")
         if self.allocation.cases > 1:
             text += f", {self.allocation.cases} in parallel"
         return text
-
-
-def _count(number: int, noun: str) -> str:
-    return f"1 {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
@@ -279,7 +276,7 @@ def _submit_due(sweep: Sweep, cluster: Cluster, folder: Path, dry_run: bool) -> 
         note(f"{cluster.fixed_amount()} limits each job to one case; see docs/slurm.md")
     on_cpus = sum(not case.on_device for case in due)
     if on_cpus and cluster.reserves_gpus:
-        note(f"{_count(on_cpus, 'case')} with device=cpu will leave the reserved GPUs idle")
+        note(f"{counted(on_cpus, 'case')} with device=cpu will leave the reserved GPUs idle")
     if on_cpus < len(due):
         cluster.note_missing_gpus()
 
@@ -321,7 +318,7 @@ def _submit_arrays(name: str, cluster: Cluster, arrays: list[JobArray], snapshot
             if array.jobs > 1:
                 waiting[:0] = array.split(math.ceil(array.jobs / 2))
                 continue
-            left = _count(sum(len(each.lines) for each in [array, *waiting]), "case")
+            left = counted(sum(len(each.lines) for each in [array, *waiting]), "case")
             message = f"{error}. Not submitted: {left}. Repeat this command when some jobs have ended."
             if not wave and not previous_wave:  # none of this sweep is in the queue
                 raise Error(message) from None
@@ -354,11 +351,11 @@ def _print_job(name: str, cluster: Cluster, array: JobArray, script: Path) -> No
 
 def _print_summary(name: str, arrays: list[JobArray]) -> None:
     kind = "job" if arrays[0].is_plain_job else "job array"
-    print(f"\n# {name}: {_count(len(arrays), kind)}. The first script is shown above.")
+    print(f"\n# {name}: {counted(len(arrays), kind)}. The first script is shown above.")
     for size in dict.fromkeys(array.allocation for array in arrays):
         same_size = [array for array in arrays if array.allocation == size]
-        cases = _count(sum(len(array.lines) for array in same_size), "case")
-        jobs = _count(sum(array.jobs for array in same_size), "job")
-        ranks = _count(size.ranks_per_node * size.cases, "rank")
-        print(f"#   {cases} in {jobs} of {_count(size.nodes, 'node')} x {ranks}")
+        cases = counted(sum(len(array.lines) for array in same_size), "case")
+        jobs = counted(sum(array.jobs for array in same_size), "job")
+        ranks = counted(size.ranks_per_node * size.cases, "rank")
+        print(f"#   {cases} in {jobs} of {counted(size.nodes, 'node')} x {ranks}")
     print("# Nothing was written or submitted.")

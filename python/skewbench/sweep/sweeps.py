@@ -11,6 +11,7 @@ from pathlib import Path
 
 from skewbench import Error, file_names
 from skewbench.launch.progress import duration, say, spinner
+from skewbench.names import counted
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
 from skewbench.sweep import case_state, current_task, sweep_cases
@@ -148,7 +149,7 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
         return
 
     complete = sum(known[case.name].complete for case in sweep.cases)
-    count = "1 case" if len(sweep.cases) == 1 else f"{len(sweep.cases)} cases"
+    count = counted(len(sweep.cases), "case")
     say(f"{sweep.name}: {count}, {complete} with a result, {len(due)} to run, in {folder}")
     known |= {outcome.name: outcome for outcome in runner.run(tasks)}
     outcomes = [known[case.name] for case in sweep.cases]
