@@ -139,15 +139,11 @@ def gpu_day(target: Target, options: list[str]) -> int:
         launcher = mpi_launcher.find_launcher(train, starts_now=not (target.dry_run or only_lists))
     phases = option_value(options, "--phases") or GPU_TIMING_PHASES
 
-    # Tests run in parallel, so there are more ranks than cores. gpu_day adds -n.
-    mpirun = launcher.command + launcher.options(processors.cores() + 1, bind=False)
-    if launcher.kind == mpi_launcher.SRUN:
-        mpirun.append("--overcommit")
     commit, changed = repository.state()
     command = [
         "env",
         f"GPU_DAY_BUILD={target.build}",
-        f"GPU_DAY_MPIRUN={shlex.join(mpirun)}",
+        f"GPU_DAY_MPIRUN={shlex.join(launcher.shared_prefix())}",
         f"GPU_DAY_REVISION={commit}, changed: {changed}",
         ROOT / "jobs/gpu/gpu_day",
         *("--full", "--minutes=120", f"--phases={phases}", f"--out={RESULTS}/gpu", f"--python={task_python()}"),

@@ -72,6 +72,11 @@ class Launcher:
         """Checks whether the program starts by itself. A launcher would only listen on a port."""
         return ranks == 1 and self.is_optional
 
+    def shared_prefix(self) -> list[str]:
+        """Returns the words before `-n RANKS` for programs that run side by side, with more ranks than cores."""
+        overcommit = ["--overcommit"] if self.kind == SRUN else []
+        return [*self.command, *self.options(cores() + 1, bind=False), *overcommit]
+
     def job_prefix(self, ranks: int, binding: str, threads: int, shares_job: bool) -> list[str]:
         """Returns the words before a program in a job script. In a shared job, slurm_job.sh binds the ranks instead."""
         if self.is_skipped(ranks):
@@ -183,6 +188,24 @@ def find_launcher(program: str | Path, starts_now: bool = True) -> Launcher:
     if wanted:
         raise Error(f"MPIRUN={wanted} is not a command")
     raise Error(f"PATH has no mpirun for {library or 'any MPI'}, which {program} needs")
+
+
+def job_launcher(program: Path, stated: list[str] | None, loads_modules: bool) -> Launcher:
+    """Returns the launcher of a job script. It may be installed only on the compute nodes.
+
+    Unless a command is `stated`, it is the mpirun of the program's MPI library, or srun if that has none.
+    """
+    library = mpi_library(program)
+    command = stated or ["mpirun"]
+    if not stated:
+        with contextlib.suppress(Error):
+            found = find_launcher(program, starts_now=False)
+            needs_path = library and not loads_modules  # the job's PATH may begin with another MPI
+            if found.kind == SRUN or needs_path:
+                command = found.command
+    if Path(command[0]).name == SRUN:
+        return Launcher(command, SRUN)
+    return Launcher(command, library, is_optional=not stated and not os.environ.get("MPIRUN"))
 
 
 def is_one_host() -> bool:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
-import os
 import re
 import shlex
 import sys
@@ -137,28 +135,14 @@ class Cluster:
         """Returns the launcher with which a job starts `program`. Raises Error."""
         if not program.exists():  # a dry run: the build for these nodes will link the same MPI
             program = BUILD / "bin" / program.name
-        words = self._auto_launcher(program) if self.launcher == "auto" else _words(self.launcher, "'launcher'")
-        if not words:
+        stated = None if self.launcher == "auto" else _words(self.launcher, "'launcher'")
+        if stated == []:
             raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
-        if Path(words[0]).name == mpi_launcher.SRUN:
-            return mpi_launcher.Launcher(words, mpi_launcher.SRUN)
-        is_chosen = self.launcher != "auto" or bool(os.environ.get("MPIRUN"))
-        return mpi_launcher.Launcher(words, mpi_launcher.mpi_library(program), is_optional=not is_chosen)
+        return mpi_launcher.job_launcher(program, stated, loads_modules=bool(self.modules))
 
     def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
         """Returns the launcher with its options, or nothing for a single rank that needs none."""
         return self.find_launcher(program).job_prefix(ranks, self.binding, self.threads_per_rank, shares_job)
-
-    def _auto_launcher(self, program: Path) -> list[str]:
-        """Returns the mpirun of the program's MPI library, or srun if it has none."""
-        with contextlib.suppress(Error):  # it may be installed only on the compute nodes
-            found = mpi_launcher.find_launcher(program, starts_now=False)
-            needs_path = (
-                mpi_launcher.mpi_library(program) and not self.modules
-            )  # the job's PATH may begin with another MPI
-            if found.kind == mpi_launcher.SRUN or needs_path:
-                return found.command
-        return ["mpirun"]
 
     def require(self, program: Path, dry_run: bool, needs_cuda: bool = False) -> None:
         """Raises Error if a program is not built, or lacks the CUDA that its job needs. A dry run only warns."""

@@ -152,7 +152,7 @@ class CommandsTest(FolderTest):
         launcher = mpi_launcher.find_launcher(build / "bin/comm_bench")
         environment = launch.environment() | {
             "GPU_DAY_BUILD": build,
-            "GPU_DAY_MPIRUN": shlex.join(launcher.command + launcher.options(2, bind=False)),
+            "GPU_DAY_MPIRUN": shlex.join(launcher.shared_prefix()),
             "SKEWBENCH_CUDA_CHECKS": "0",
             "SKEWBENCH_CUDA_SHARED_DEVICE": "1",
         }
