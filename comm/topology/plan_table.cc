@@ -177,4 +177,8 @@ void print_plans(const std::string& name, const PlanOptions& options) {
   fmt::print("{}{}", notes.empty() ? "" : "#\n", notes);
 }
 
+double predicted_step(const std::string& name, const PlanOptions& options) {
+  return parse_scenario(options).seconds_per_step(name, make_compact_topology(name, options.workers));
+}
+
 }  // namespace skewbench::topology

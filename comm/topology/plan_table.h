@@ -18,4 +18,7 @@ struct PlanOptions {
 /// Prints a line for each family that exists at this size. The optional `name` supplies the argument of one family.
 void print_plans(const std::string& name, const PlanOptions& options);
 
+/// Returns the seconds that print_plans() predicts for a step on the topology `name`.
+double predicted_step(const std::string& name, const PlanOptions& options);
+
 }  // namespace skewbench::topology

@@ -66,6 +66,21 @@ void print_topology(const Topology& topology, const std::string& weights) {
     fmt::print("# gap of a whole period: {}\n", number(spectrum(topology).gap()));
 }
 
+/// Describes a topology with a single graph. What it lacks, or what is unresolved, is null.
+void print_json(const std::string& name, const PlanOptions& options, bool with_step) {
+  const Topology topology = make_topology(name, options.workers, options.weights);
+  REQUIRE(topology.graphs.size() == 1, "--json describes a single graph, but {} has {}", name, topology.graphs.size());
+  const Graph& graph = topology.graphs.front();
+  const int diameter = graph.diameter().value_or(-1);
+  const std::string gap = topology.has_weights() ? number(spectrum(topology.mixing(0, 0)).gap()) : "?";
+  fmt::print(
+      R"({{"edges": {}, "symmetric": {}, "min_degree": {}, "max_degree": {}, "diameter": {}, "gap": {}, "step_s": {}}})"
+      "\n",
+      graph.edges().size(), graph.is_symmetric(), graph.min_degree(), graph.max_degree(),
+      diameter < 0 ? "null" : std::to_string(diameter), gap == "?" ? "null" : gap,
+      with_step ? fmt::to_string(predicted_step(name, options)) : "null");
+}
+
 /// Prints the edges in the format of edge-list files.
 void print_edges(const Graph& graph, int phase, int lane) {
   const bool is_symmetric = graph.is_symmetric();
@@ -160,6 +175,7 @@ int main(int argc, char** argv) {
   PlanOptions options;
   std::vector<std::string> uniform;
   bool with_edges = false, with_list = false, with_all = false, with_links = false, with_replay = false;
+  bool as_json = false;
   const auto* name_option = app.add_option("name", name, "Topology; see --list");
   const auto* workers_option = app.add_option("workers,--workers", options.workers, "Number of workers");
   app.add_option("--weights", options.weights, "Rule for the mixing weights; see --list");
@@ -188,6 +204,8 @@ int main(int argc, char** argv) {
   for (const char* option : {"--latency", "--bandwidth", "--model", "--accuracy", "--compute", "--hub"})
     app.get_option(option)->needs("--compare");
   app.get_option("--compare")->excludes("--edges", "--links", "--replay");
+  app.add_flag("--json", as_json, "Describe one graph as JSON; --compare adds\nthe time of its step")
+      ->excludes("--edges", "--links", "--replay", "--list");
   app.get_option("--links")->excludes("--edges", "--replay");
   app.get_option("--replay")->excludes("--edges");
   CLI11_PARSE(app, argc, argv);
@@ -216,14 +234,17 @@ int main(int argc, char** argv) {
       replay(std::cin, options, uniform, mean_route);
       return 0;
     }
-    if (with_all) {
+    if (with_all && !as_json) {
       print_plans(name, options);
       warn_about_unused_sites(options);
       return 0;
     }
-    REQUIRE(options.network.empty(), "--network {} needs --compare, --links or --replay", options.network);
+    REQUIRE(options.network.empty() || with_all, "--network {} needs --compare, --links or --replay", options.network);
     REQUIRE(*name_option && (*workers_option || size), "give a topology and a number of workers, or --list");
-    run(name, options.workers, options.weights, with_edges);
+    if (as_json)
+      print_json(name, options, with_all);
+    else
+      run(name, options.workers, options.weights, with_edges);
     return 0;
   } catch (const Error& error) {
     fmt::print(stderr, "topology: {}\n", error.what());

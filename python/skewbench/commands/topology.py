@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 import sys
@@ -16,6 +17,7 @@ from skewbench.commands.shared import Group, ProgramCommand, write_program_optio
 from skewbench.data.graphs import by_delay, edge_list, programs, stl_fw
 from skewbench.launch.progress import advise, spinner
 from skewbench.report import layout
+from skewbench.report.layout import time_text
 from skewbench.sweep import driver
 
 SIZE_PREFIXES = {"": 1, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}
@@ -55,17 +57,16 @@ def summary(text: str, workers: int, network: str | None, model: str, compute: s
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "graph.txt")
         path.write_text(text)
-        last_row = programs.output("topology", f"file:{path}", workers).splitlines()[-1]
-        _phase, _lane, edges, kind, degrees, diameter, gap, *_ = last_row.split()
-        degree = degrees.replace("..", " to ")
-        edges += " links" if kind == "pairs" else " directed edges"
-        lines = [f"{workers} workers, {edges}, degree {degree}, diameter {diameter}, spectral gap {gap}."]
-        if network:
-            options = ["--compare", "--network", network, "--model", model, "--compute", compute]
-            table = programs.output("topology", f"file:{path}", workers, *options)
-            step = re.findall(r"(?m)^file +\S+ \S*?B *\S+ \S*?B *(\S+ \S+)", table)[0]  # follows two sizes
-            lines.append(f"On {network}, a step with messages of {model} and {compute} of computation takes {step}.")
-            lines += programs.network_warnings(network, workers)
+        prediction = ["--compare", "--network", network, "--model", model, "--compute", compute] if network else []
+        graph = json.loads(programs.output("topology", f"file:{path}", workers, "--json", *prediction))
+    edges = f"{graph['edges'] // 2} links" if graph["symmetric"] else f"{graph['edges']} directed edges"
+    degree = " to ".join(map(str, sorted({graph["min_degree"], graph["max_degree"]})))
+    diameter, gap = ("-" if graph[name] is None else graph[name] for name in ("diameter", "gap"))
+    lines = [f"{workers} workers, {edges}, degree {degree}, diameter {diameter}, spectral gap {gap}."]
+    if network:
+        step = time_text(graph["step_s"])
+        lines.append(f"On {network}, a step with messages of {model} and {compute} of computation takes {step}.")
+        lines += programs.network_warnings(network, workers)
     return lines
 
 
