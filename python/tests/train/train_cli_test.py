@@ -308,7 +308,7 @@ class Preflight(TrainTest):
     def test_a_rank_with_another_program(self):
         content = TRAIN.read_bytes()  # it holds a line "HASH  PATH" for each of its sources
         other = self.folder / "other"
-        other.write_bytes(content.replace(b"  base/random.cc\n", b"  kernels/base/rondam.cc\n"))
+        other.write_bytes(content.replace(b"  base/random.cc\n", b"  base/rondam.cc\n"))
         other.chmod(0o755)
         self.assert_refused_as(
             f'[ $RANK = 0 ] || {{ shift; set -- {other} "$@"; }}; exec "$@"',
