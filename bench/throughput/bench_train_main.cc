@@ -56,9 +56,13 @@ void describe(CLI::App& app, CommandLine& line) {
       ->capture_default_str();
   app.add_flag("--layers", line.speed.layers, "Models: also print the time per layer");
   app.add_flag("--training", line.is_training, "Time whole training steps on all ranks");
-  app.add_option("--model", line.speed.model, "Time only this model")
-      ->transform([](const std::string& model) { return as_listed(model, list_models()); })
-      ->check(CLI::IsMember(models).description(""));
+  app.add_option("--model", line.speed.model, "Time only this model, or MODEL/NORM")
+      ->transform([models](const std::string& name) {
+        const std::size_t slash = std::min(name.find('/'), name.size());
+        const std::string model = as_listed(name.substr(0, slash), list_models());
+        if (const std::string why = CLI::IsMember(models)(model); !why.empty()) throw CLI::ValidationError(why);
+        return model + in_lower_case(name.substr(slash));
+      });
   app.add_option("--threads", line.speed.threads, "Models: compute threads")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
@@ -109,6 +113,8 @@ void print_header(const exchange::Communicator& communicator, int threads, bool&
 
 /// Validates the options before any measurement starts. Returns the settings for --memory.
 std::optional<Settings> prepare(CommandLine& line, int ranks) {
+  for (const ModelConfig& c : model_configs(line.speed.model))
+    make_architecture(c.model, {.input = c.input, .classes = 10, .norm = c.norm});
   if (line.memory_workers == 0) {
     REQUIRE(!line.is_training || ranks >= 2, "--training needs at least 2 ranks, not {}", ranks);
     REQUIRE(line.is_training || ranks == 1, "models are timed on 1 rank, not {}; use --training for more", ranks);

@@ -16,15 +16,27 @@
 #include "bench/train/models/models.h"
 #include "bench/train/models/network.h"
 #include "kernels/base/aligned.h"
+#include "kernels/evo_norm/evo_norm.h"
 #include "kernels/sgd/sgd.h"
 
 namespace skewbench::train {
 namespace {
 
+std::string pytorch_norm(const NormLayer& layer, const std::string& norm) {
+  REQUIRE(layer.statistics != NormLayer::renormalised, "PyTorch has no counterpart of the norm {}", norm);
+  if (layer.statistics != NormLayer::per_sample)
+    return fmt::format(R"("kind": "batch_norm", "c": {}, "affine": {}, "relu": {})", layer.c, layer.scale >= 0,
+                       layer.relu);
+  if (norm.starts_with("evo_norm"))
+    return fmt::format(R"("kind": "evo_norm", "c": {}, "groups": {})", layer.c, evo_norm::default_groups(layer.c));
+  return fmt::format(R"("kind": "group_norm", "c": {}, "groups": {}, "affine": {}, "relu": {})", layer.c, layer.groups,
+                     layer.scale >= 0, layer.relu);
+}
+
 /// The name and the arguments of the function of python/skewbench/bench/pytorch_steps.py that makes a layer,
 /// as members of a JSON object.
 template <class Kind>
-std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
+std::string pytorch_layer([[maybe_unused]] const Kind& layer, [[maybe_unused]] const std::string& norm) {
   if constexpr (std::is_same_v<Kind, ConvLayer>)
     return fmt::format(
         R"("kind": "conv", "c": {}, "k": {}, "size": {}, "stride": {}, "pad": {}, "bias": {}, "relu": {})",
@@ -34,8 +46,7 @@ std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
     return fmt::format(R"("kind": "linear", "c": {}, "k": {}, "relu": {})", layer.problem.c, layer.problem.k,
                        layer.relu);
   else if constexpr (std::is_same_v<Kind, NormLayer>)
-    return fmt::format(R"("kind": "group_norm", "c": {}, "groups": {}, "affine": {}, "relu": {})", layer.c,
-                       layer.groups, layer.scale >= 0, layer.relu);
+    return pytorch_norm(layer, norm);
   else if constexpr (std::is_same_v<Kind, PoolLayer>)
     return fmt::format(R"("kind": "{}", "window": {}, "stride": {}, "pad": {}, "ceil": {})",
                        std::array{"max", "average", "global_average"}[static_cast<std::size_t>(layer.problem.kind)],
@@ -54,13 +65,11 @@ std::string pytorch_layer([[maybe_unused]] const Kind& layer) {
 }
 
 void print_as_json(const ModelConfig& c, const Architecture& architecture, double peak) {
-  REQUIRE(!architecture.has_norm() || c.norm == std::string("group"),
-          "only models with group norm or none are compared with PyTorch");
   std::vector<std::string> layers;
   for (const LayerNode& node : architecture.nodes())
-    layers.push_back(fmt::format(R"({{"input": {}, "residual": {}, "loss_weight": {}, {}}})", node.input, node.residual,
-                                 node.loss_weight,
-                                 std::visit([](const auto& layer) { return pytorch_layer(layer); }, node.kind)));
+    layers.push_back(fmt::format(
+        R"({{"input": {}, "residual": {}, "loss_weight": {}, {}}})", node.input, node.residual, node.loss_weight,
+        std::visit([&](const auto& layer) { return pytorch_layer(layer, c.norm); }, node.kind)));
   fmt::print(R"({{"norm": "{}", "image": [{}, {}, {}], "parameters": {}, "flops": {}, "peak": {}, "layers": [{}]}}{})",
              c.norm, c.input.c, c.input.h, c.input.w, architecture.layout().parameters(),
              architecture.flops_per_sample(), peak, fmt::join(layers, ", "), '\n');
@@ -175,17 +184,21 @@ bool measure(const ModelConfig& c, const SpeedOptions& options, double peak) {
 
 std::string ModelConfig::name() const { return fmt::format("{}/{} {}x{}x{}", model, norm, input.h, input.w, input.c); }
 
-std::vector<ModelConfig> model_configs(const std::string& model) {
+std::vector<ModelConfig> model_configs(const std::string& name) {
+  const std::size_t slash = name.find('/');
+  const std::string model = name.substr(0, slash);
   constexpr Shape kGrey{28, 28, 1}, kColour{32, 32, 3};
   std::vector<ModelConfig> found = {{"resnet20", "group", kColour},     {"lenet", "group", kGrey},
                                     {"lenet", "none", kGrey},           {"lenet5", "none", kGrey},
                                     {"lenet5_unpadded", "none", kGrey}, {"resnet20", "batch", kColour},
                                     {"vgg11", "none", kColour},         {"resnet18", "group", kColour}};
   std::erase_if(found, [&](const ModelConfig& config) { return !model.empty() && config.model != model; });
+  if (model == "alexnet" || model == "googlenet") found.push_back({model, "none", kColour});  // as published
   if (found.empty())
     found.push_back(find_model(model).has_norms ? ModelConfig{model, "group", kColour}
                                                 : ModelConfig{model, "none", kGrey});
-  return found;
+  if (slash == name.npos) return found;
+  return {{model, find_norm(name.substr(slash + 1)).name, found.front().input}};
 }
 
 void serve_timing_requests(const ModelConfig& c, const Architecture& architecture, double peak,

@@ -22,8 +22,9 @@ struct ModelConfig {
   std::string name() const;  ///< lenet/group 28x28x1
 };
 
-/// Returns a model's configurations, the usual one first, or a selection of models for "". Throws for an unknown name.
-std::vector<ModelConfig> model_configs(const std::string& model);
+/// Returns a model's configurations, the usual one first, or a selection of models for "".
+/// MODEL/NORM gives the usual one with that norm. Throws for an unknown name.
+std::vector<ModelConfig> model_configs(const std::string& name);
 
 /// Returns the settings of a run on `samples` synthetic images. `others` are options of train.
 /// Throws if they are invalid.

@@ -113,18 +113,20 @@ def task_python() -> str:
     return shutil.which(str(BUILD / "bin/python")) or sys.executable
 
 
-def compare_with_pytorch(target: Target, models: list[str], device: str | None, batch: int, repetitions: int) -> int:
+def compare_with_pytorch(
+    target: Target, models: list[str], device: str | None, batch: int, repetitions: int, compiles: bool
+) -> int:
     """Starts pytorch.py in the interpreter of tasks, by default on a GPU if there is one. Returns the exit code."""
     if not device:
         has_gpu = target.cluster.reserves_gpus if target.cluster else processors.gpus()
         device = "cuda" if has_gpu else "host"
     bench = target.program("bench_train", needs_cuda=device == "cuda")
     known = target.check("bench_train", ["--list"]).split()
-    for model in models:
+    for model in (name.partition("/")[0] for name in models):
         if known and model not in known:
             raise unknown("model", model, known)
     command = [task_python(), PACKAGE / "bench/pytorch.py", bench, device, batch, repetitions, *models]
-    return target.start([Step(command)])
+    return target.start([Step(command if compiles else [*command, "--no-compile"])])
 
 
 def gpu_day(target: Target, options: list[str]) -> int:

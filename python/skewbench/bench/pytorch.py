@@ -1,7 +1,8 @@
-"""Times training steps against PyTorch: python pytorch.py BENCH_TRAIN host|cuda BATCH REPETITIONS [MODEL...]
+"""Times training steps against PyTorch: python pytorch.py BENCH_TRAIN host|cuda BATCH REPETITIONS [MODEL[/NORM]...]
 
 `skewbench bench pytorch` and gpu_day start this script in an interpreter that has PyTorch, and perhaps nothing else.
 `bench_train --turns` and pytorch_steps.py alternate on the same model, batch and optimiser, with one thread each.
+On a CPU, PyTorch runs eagerly and, unless --no-compile is among the arguments, with torch.compile. bf16 is eager.
 On a GPU, PyTorch runs eagerly and as a CUDA graph, and both sides in FP32 and TF32.
 """
 
@@ -22,17 +23,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 LAYOUTS = ("channels_last", "contiguous_format")
-MODES = {"host": ("eager",), "cuda": ("eager", "graph")}
+MODES: dict[str, tuple[str, ...]] = {"host": ("eager", "compiled"), "cuda": ("eager", "graph")}
 PRECISIONS = {"host": ("fp32",), "cuda": ("fp32", "tf32")}
 SAMPLE_SECONDS = 0.3
 # The other side ignores these too (bench/harness/environment.cc).
 ONEDNN_VARIABLES = "(ONEDNN|DNNL|MKLDNN|TORCH_MKLDNN)_(?!VERBOSE|JIT_PROFIL).*|TORCH_ALLOW_TF32_CUBLAS_OVERRIDE"
 COLUMNS = {
-    "host": f"{'here':>9}{'channels last':>15}{'contiguous':>12}{'ratio':>8}{'% of peak':>11}",
+    "host": f"{'here':>9}{'eager':>9}{'compiled':>9}{'ratio':>7}{'bf16':>9}{'ratio':>7}{'% peak':>8}",
     "cuda": f"{'here':>15}{'eager':>13}{'ratio':>7}{'CUDA graph':>13}{'ratio':>7}",
 }
 NOTES = {
-    "host": "Peak: the core's fused multiply-adds,\n# measured in the same run; taps on the padding count as work.",
+    "host": "The first ratio is to its fastest float32\n"
+    "# mode; bf16 is eager autocast. Peak: the core's fused multiply-adds, measured\n"
+    "# in the same run; taps on the padding count as work.",
     "cuda": "Our steps upload their batch; PyTorch's\n# batch stays on the GPU.",
 }
 
@@ -78,12 +81,15 @@ def time_interleaved(bench: str, model: str, device: str, batch: int, repetition
             ours = NativeTimer(stack.enter_context(process))
             timers[precision] = ours.seconds_per_step
 
-        for variant in itertools.product(LAYOUTS, MODES[device], PRECISIONS[device]):
+        variants = list(itertools.product(LAYOUTS, MODES[device], PRECISIONS[device]))
+        if device == "host" and pytorch_steps.has_bf16():
+            variants += [(layout, "eager", "bf16") for layout in LAYOUTS]
+        for variant in variants:
             step = pytorch_steps.make_step(ours.description, batch, device, *variant)
             timers[variant] = functools.partial(pytorch_steps.seconds_per_step, step, device, variant[-1])
 
         for timer in timers.values():
-            timer(3)  # warm-up: one step creates plans, and the next two capture graphs
+            timer(3)  # warm-up: one step creates plans or compiles, and the next two capture graphs
         counts = {side: max(1, round(SAMPLE_SECONDS / timer(1))) for side, timer in timers.items()}
         samples = []
         for _ in range(repetitions):
@@ -98,14 +104,25 @@ def rows(model: str, description: dict, samples: list[dict], device: str, batch:
         return batch / statistics.median(sample[side] for sample in samples)
 
     def ratio(layout: str, mode: str, precision: str) -> float:
-        return statistics.median(sample[layout, mode, precision] / sample[precision] for sample in samples)
+        ours = "fp32" if precision == "bf16" else precision
+        return statistics.median(sample[layout, mode, precision] / sample[ours] for sample in samples)
 
-    name = f"{model}/{description['norm']}"
+    name = f"{model.partition('/')[0]}/{description['norm']}"
     if device == "host":
-        last, contiguous = (speed((layout, "eager", "fp32")) for layout in LAYOUTS)
-        min_ratio = min(ratio(layout, "eager", "fp32") for layout in LAYOUTS)
+        variants = [side for side in samples[0] if isinstance(side, tuple)]
+
+        def best_speed(mode: str, precision: str) -> str:
+            speeds = [speed(variant) for variant in variants if variant[1:] == (mode, precision)]
+            return f"{max(speeds):.1f}" if speeds else "-"
+
+        def least_ratio(precision: str) -> str:
+            ratios = [ratio(*variant) for variant in variants if variant[2] == precision]
+            return f"{min(ratios):.2f}" if ratios else "-"
+
         percent = 100 * speed("fp32") * description["flops"] / description["peak"]
-        return [f"{name:<22}{speed('fp32'):>9.1f}{last:>15.1f}{contiguous:>12.1f}{min_ratio:>8.2f}{percent:>11.0f}"]
+        fp32 = f"{best_speed('eager', 'fp32'):>9}{best_speed('compiled', 'fp32'):>9}{least_ratio('fp32'):>7}"
+        bf16 = f"{best_speed('eager', 'bf16'):>9}{least_ratio('bf16'):>7}"
+        return [f"{name:<22}{speed('fp32'):>9.1f}{fp32}{bf16}{percent:>8.0f}"]
 
     lines = []
     for precision in PRECISIONS[device]:
@@ -135,12 +152,16 @@ def machine(bench: str, device: str) -> str:
     return found[1] if found else "unknown processor"
 
 
-def main(bench: str, device: str, batch: str, repetitions: str, *models: str) -> None:
+def main(bench: str, device: str, batch: str, repetitions: str, *arguments: str) -> None:
     """Prints the table, a row as soon as it is measured."""
+    models = [argument for argument in arguments if argument != "--no-compile"]
+    if "--no-compile" in arguments:
+        MODES["host"] = ("eager",)
     known = output(bench, "--list").split()
     for model in models:
-        if model not in known:
+        if model.partition("/")[0] not in known:
             sys.exit(f"unknown model {model}; known: {', '.join(known)}")
+        output(bench, "--check", "1", "--model", model)
     name = machine(bench, device)
     if not importlib.util.find_spec("torch"):
         sys.exit(f"{sys.executable} has no PyTorch; run `make python`, or set SKEWBENCH_PYTHON")
@@ -159,9 +180,10 @@ def main(bench: str, device: str, batch: str, repetitions: str, *models: str) ->
     print(f"# one thread each, batch {batch}, alternating, medians of {repetitions}")
     print(f"{'# samples/s':<22}{COLUMNS[device]}", flush=True)
     for model in models or known:
+        torch.compiler.reset()  # after a few variants of one function, PyTorch would stop compiling it
         description, samples = time_interleaved(bench, model, device, int(batch), int(repetitions))
         print(*rows(model, description, samples, device, int(batch)), sep="\n", flush=True)
-    print(f"# ratio: to PyTorch's better layout. {NOTES[device]}")
+    print(f"# PyTorch is in its better layout. {NOTES[device]}")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
 import time
 from collections.abc import Callable
@@ -9,10 +10,28 @@ from collections.abc import Callable
 import torch
 from torch import nn
 
+
+class EvoNorm(nn.Module):
+    """EvoNorm-S0, as kernels/evo_norm/evo_norm.h defines it."""
+
+    def __init__(self, c: int, groups: int):
+        super().__init__()
+        self.groups = groups
+        self.scale = nn.Parameter(torch.ones(c))
+        self.shift = nn.Parameter(torch.zeros(c))
+
+    def forward(self, x: torch.Tensor) -> torch.Tensor:
+        variance = x.unflatten(1, (self.groups, -1)).var((2, 3, 4))
+        factor = torch.rsqrt(variance + 1e-5).repeat_interleave(x.shape[1] // self.groups, 1) * self.scale
+        return torch.addcmul(self.shift[:, None, None], nn.functional.silu(x), factor[:, :, None, None])
+
+
 MODULES = {
     "conv": lambda c, k, size, stride, pad, bias: nn.Conv2d(c, k, size, stride, pad, bias=bias),
     "linear": lambda c, k: nn.Linear(c, k),
     "group_norm": lambda c, groups, affine: nn.GroupNorm(groups, c, affine=affine),
+    "batch_norm": lambda c, affine: nn.BatchNorm2d(c, affine=affine),
+    "evo_norm": EvoNorm,
     "max": lambda window, stride, pad, ceil: nn.MaxPool2d(window, stride, pad, ceil_mode=ceil),
     "average": lambda window, stride, pad, ceil: nn.AvgPool2d(
         window, stride, pad, ceil_mode=ceil, count_include_pad=False
@@ -96,6 +115,11 @@ def _set_precision(precision: str) -> None:
     torch.backends.cuda.matmul.allow_tf32 = precision == "tf32"
 
 
+def has_bf16() -> bool:
+    """Whether the processor has instructions for bf16. PyTorch's substitute is far slower than float32."""
+    return torch.ops.mkldnn._is_mkldnn_bf16_supported()
+
+
 def make_step(description: dict, batch: int, device: str, layout: str, mode: str, precision: str) -> Callable:
     """Returns a function for the forward pass, backward pass and update of one batch, with one thread."""
     torch.set_num_threads(1)
@@ -112,8 +136,13 @@ def make_step(description: dict, batch: int, device: str, layout: str, mode: str
     labels = torch.randint(10, (batch,), device=torch_device)
     optimizer = torch.optim.SGD(model.parameters(), lr=1e-3, momentum=0.9, weight_decay=1e-4, nesterov=True)
 
+    if mode == "compiled":
+        model.compile(dynamic=False)
+
     def step() -> None:
-        model(images, labels).backward()
+        with torch.autocast("cpu", torch.bfloat16) if precision == "bf16" else contextlib.nullcontext():
+            loss = model(images, labels)
+        loss.backward()
         optimizer.step()
         optimizer.zero_grad(set_to_none=True)  # a capture must start without gradients
 

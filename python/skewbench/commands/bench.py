@@ -102,21 +102,25 @@ def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | N
 
 
 @command.command("pytorch")
-@click.argument("models", nargs=-1, metavar="[MODEL]...")
+@click.argument("models", nargs=-1, metavar="[MODEL[/NORM]]...")
 @click.option("--device", type=click.Choice(list(DEVICES)), help="[gpu if there is one]")
 @click.option("--batch", type=POSITIVE, default=32, metavar="N", help="Samples per step. [32]")
 @click.option("--repetitions", type=POSITIVE, default=15, metavar="N", help="Measurements per median. [15]")
+@click.option("--no-compile", is_flag=True, help="Skip torch.compile, which needs a C++ compiler and minutes.")
 @benchmark
-def bench_pytorch(target: Target, models: tuple[str, ...], device: str | None, batch: int, repetitions: int) -> int:
+def bench_pytorch(
+    target: Target, models: tuple[str, ...], device: str | None, batch: int, repetitions: int, no_compile: bool
+) -> int:
     """Compare the training step time with PyTorch's.
 
     \b
-        skewbench bench pytorch lenet resnet20
+        skewbench bench pytorch lenet resnet20/evo_norm
 
     The measurements are interleaved. PyTorch is that of SKEWBENCH_PYTHON, of `make python`, or of this environment.
     """
     names = [model.lower() for model in models]
-    return compute.compare_with_pytorch(target, names, DEVICES[device] if device else None, batch, repetitions)
+    chosen = DEVICES[device] if device else None
+    return compute.compare_with_pytorch(target, names, chosen, batch, repetitions, not no_compile)
 
 
 @command.command("gpu", cls=ProgramCommand, program=paths.ROOT / "jobs/gpu/gpu_day")

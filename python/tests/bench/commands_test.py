@@ -322,8 +322,18 @@ def test_each_ratio_is_to_the_better_layout_of_pytorch_at_the_same_precision():
 @pytest.mark.full
 @pytest.mark.skipif(compute.task_python() != str(BUILD / "bin/python"), reason="no PyTorch: make python")
 def test_a_network_is_timed_beside_pytorch(cli):
-    output = cli("bench", "pytorch", "lenet5", "--device", "host", "--repetitions", "1").stdout
-    assert re.search(r"^lenet5/\w+( +[\d.]+){5}$", output, re.MULTILINE), output
+    models = ["lenet5", "lenet5/batch", "lenet5/evo_norm"]
+    output = cli("bench", "pytorch", *models, "--device", "host", "--repetitions", "1", "--no-compile").stdout
+    row = r"^lenet5/(\w+)(?: +[\d.]+){2} +- +[\d.]+(?: +[\d.-]+){3}$"
+    assert re.findall(row, output, re.MULTILINE) == ["none", "batch", "evo_norm"], output
+
+
+def test_the_ratios_on_a_cpu_are_to_the_fastest_mode_of_each_precision():
+    turn = {"fp32": 0.01}
+    for layout, seconds in zip(pytorch.LAYOUTS, ((0.04, 0.05, 0.02), (0.08, 0.032, 0.016))):
+        turn.update(zip(((layout, "eager", "fp32"), (layout, "compiled", "fp32"), (layout, "eager", "bf16")), seconds))
+    (row,) = pytorch.rows("lenet/batch", {"norm": "batch", "flops": 1, "peak": 6400}, [turn], "host", 32)
+    assert " ".join(row.split()) == "lenet/batch 3200.0 800.0 1000.0 3.20 2000.0 1.60 50"
 
 
 def test_a_refused_option_gives_one_line_without_the_launchers_report(cli):
