@@ -26,7 +26,8 @@ GRADIENT = "--algorithm fedavg --topology complete --epochs 1steps --lr 16 --mom
 GOSSIP = "--algorithm d_psgd --topology chain"
 RELAY = "--algorithm relaysgd --topology chain"
 QUASI_GLOBAL = "--algorithm qg_dsgdm_n --topology chain"
-FEDERATED = "--algorithm fedavg:every=7 --topology complete"
+# After a last average, the consensus distance would be only rounding error.
+FEDERATED = "--algorithm fedavg:every=7 --topology complete --last-round open"
 
 
 def distance(ours, theirs, axis=None):
