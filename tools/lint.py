@@ -32,7 +32,7 @@ TOP_FOLDERS = (
     "python",
     "docs",
 )
-TOP_FILES = ("Makefile", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
+TOP_FILES = ("Makefile", "CMakeLists.txt", "README.md", "LICENSE", "CITATION.cff", "pyproject.toml")
 CPP_SUFFIXES = (".cc", ".h", ".cu", ".cuh")
 MAX_COLUMNS = 120
 

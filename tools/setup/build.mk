@@ -75,7 +75,7 @@ USES_bench_kernels := bench_kernels $(USES_speed) -lbenchmark
 
 # --- Sources ---
 
-FILES      := $(sort $(shell find base kernels comm partitions bench tools/emulator \( -name '.*' -o -name __pycache__ \) -prune -o -type f -print))
+FILES      := $(filter-out %/test_main.cc,$(sort $(shell find base kernels comm partitions bench tools/emulator \( -name '.*' -o -name __pycache__ \) -prune -o -type f -print)))
 SIMGRID    := bench/train/testing/simgrid
 SOURCES    := $(filter %.cc %.cu,$(filter-out tools/emulator/% $(SIMGRID)/%,$(FILES)))
 MAINS      := $(filter %_main.cc,$(SOURCES))

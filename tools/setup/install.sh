@@ -66,7 +66,7 @@ label() {
   esac
 }
 
-packages() { awk -v part="$1" '$1 == part {$1 = ""; print substr($0, 2)}' "$here/packages.debian"; }
+packages() { awk -v part="$1" '$1 == part {sub(/ *#.*/, ""); $1 = ""; print substr($0, 2)}' "$here/packages.debian"; }
 
 # links COMPILER HEADER [FLAG...]: HEADER exists, and a program with these flags links and starts.
 links() {

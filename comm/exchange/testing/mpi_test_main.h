@@ -51,7 +51,7 @@ int main(int argc, char** argv) {
     testing::TestEventListeners& listeners = testing::UnitTest::GetInstance()->listeners();
     if (communicator.rank() != 0) {
       delete listeners.Release(listeners.default_result_printer());
-      testing::GTEST_FLAG(output) = "";  // one report per program
+      delete listeners.Release(listeners.default_xml_generator());
     }
     listeners.Append(new RankListener);
     return RUN_ALL_TESTS();

@@ -1,0 +1,54 @@
+# The settings of a build, and the choice of the compiler, which must precede project().
+
+# Declares a setting that the environment may give, as it does for pip.
+function(setting name default help)
+  if(DEFINED ENV{${name}})
+    set(default "$ENV{${name}}")
+  endif()
+  set(${name} "${default}" CACHE STRING "${help}")
+endfunction()
+
+setting(MARCH native "The target processor")
+setting(MPICXX "" "MPI's compiler wrapper; by default a Cray's CC, or mpicxx")
+setting(NVCC nvcc "The CUDA compiler; an empty value disables CUDA")
+setting(CUDA_ARCH "${CMAKE_CUDA_ARCHITECTURES}" "GPUs to compile for, beside 80 and 90; by default those of this machine")
+setting(CUDNN_ROOT "" "The location of cuDNN")
+setting(NCCL_ROOT "" "The location of NCCL")
+file(GLOB own_environment LIST_DIRECTORIES true ${CMAKE_CURRENT_SOURCE_DIR}/.deps)
+set(DEPS "${own_environment}" CACHE PATH "A folder with the dependencies, such as a conda environment")
+option(BUILD_TESTING "Build the tests, if GoogleTest is installed" ON)
+option(SANITIZE "Use the address and undefined-behaviour sanitizers" OFF)
+option(UNITY "Compile the sources of a library together" ON)
+option(WERROR "Treat warnings as errors" OFF)
+
+file(STRINGS base/version.h version_line REGEX kVersion)
+string(REGEX MATCH "[0-9.]+" SKEWBENCH_VERSION "${version_line}")
+
+if(DEPS)
+  set(ENV{PATH} "${DEPS}/bin:$ENV{PATH}")
+  list(PREPEND CMAKE_PREFIX_PATH ${DEPS})
+  set(CMAKE_BUILD_RPATH ${DEPS}/lib)
+  set(CMAKE_INSTALL_RPATH ${DEPS}/lib)
+endif()
+
+# On a Cray, the compiler CC links the site's MPI. It is preferred to any mpicxx but that of DEPS.
+if(NOT MPICXX)
+  execute_process(COMMAND echo "int main() { MPI_Finalize(); }" COMMAND CC -include mpi.h -x c++ - -o /dev/null
+    RESULT_VARIABLE cray_error OUTPUT_QUIET ERROR_QUIET)
+  set(MPICXX mpicxx)
+  if(NOT cray_error AND NOT (DEPS AND EXISTS ${DEPS}/bin/mpicxx))
+    set(MPICXX CC)
+  endif()
+endif()
+find_program(MPI_CXX_COMPILER ${MPICXX} NO_CMAKE_SYSTEM_PATH)
+
+# One compiler builds everything. By default it is g++, unless MPI's wrapper calls another.
+if(NOT CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
+  execute_process(COMMAND g++ -dumpversion OUTPUT_VARIABLE of_gcc ERROR_QUIET)
+  execute_process(COMMAND ${MPI_CXX_COMPILER} -dumpversion OUTPUT_VARIABLE of_wrapper ERROR_QUIET)
+  if(of_wrapper AND NOT of_wrapper STREQUAL of_gcc)
+    set(CMAKE_CXX_COMPILER ${MPI_CXX_COMPILER})
+  elseif(of_gcc)
+    set(CMAKE_CXX_COMPILER g++)
+  endif()
+endif()
