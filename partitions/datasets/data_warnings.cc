@@ -48,8 +48,10 @@ void require_unseen_test_images(const Dataset& dataset) {
                        std::count(test.begin(), test.begin() + common, test[0]) < common;
   std::ranges::sort(train);
   const auto with_copies = [&](const std::vector<uint64_t>& samples, std::size_t copies) {
-    return std::ranges::count_if(
-        samples, [&](uint64_t sample) { return std::ranges::equal_range(train, sample).size() >= copies; });
+    return std::ranges::count_if(samples, [&](uint64_t sample) {
+      const auto [first, last] = std::equal_range(train.begin(), train.end(), sample);
+      return static_cast<std::size_t>(last - first) >= copies;
+    });
   };
   const int64_t repeated = with_copies(test, 1);
   const auto tests = static_cast<double>(test.size()), trained = static_cast<double>(train.size());
