@@ -29,3 +29,8 @@ def test_the_manuals_recipe_gives_a_diverged_run_its_last_value(tmp_path, monkey
     variables = {}
     exec(recipe, variables)
     assert variables["final"].accuracy.isna().tolist() == [True]
+
+
+def test_a_name_gets_no_apostrophe_for_spreadsheets(tmp_path):
+    ExampleSweep(tmp_path).write(options={"model": "=1+1"})
+    assert set(skewbench.read(tmp_path).model) == {"=1+1"}

@@ -7,7 +7,6 @@ import random
 import pytest
 from markdown_it import MarkdownIt
 
-import skewbench
 from skewbench.report import evaluations, layout
 from tests.report.example_sweep import ExampleSweep
 
@@ -46,10 +45,8 @@ def test_no_cell_is_a_formula(name):
     assert list(csv.reader(io.StringIO(text, newline=""))) == [[f"'{name}"], [f"'{name}", *map(str, others)]]
 
 
-def test_only_the_exported_evaluations_have_the_apostrophe(tmp_path):
+def test_the_exported_evaluations_have_the_apostrophe(tmp_path):
     runs = ExampleSweep(tmp_path / "s")
     runs.write(options={"model": "=1+1"})
     evaluations.write_csv(runs.load().cases, tmp_path / "rows.csv", for_spreadsheets=True)
     assert {row["model"] for row in csv.DictReader((tmp_path / "rows.csv").read_text().splitlines())} == {"'=1+1"}
-    pytest.importorskip("pandas", reason="pandas is missing; `make python` installs it")
-    assert set(skewbench.read(tmp_path / "s").model) == {"=1+1"}
