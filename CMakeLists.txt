@@ -1,5 +1,5 @@
 # The libraries and programs of skewbench. The Makefile calls this build, and docs/install.md explains the settings.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...3.31)
 include(tools/cmake/settings.cmake)
 project(skewbench VERSION ${SKEWBENCH_VERSION} LANGUAGES CXX)
 
@@ -10,7 +10,7 @@ include(tools/cmake/targets.cmake)
 include(tools/cmake/cuda.cmake)
 
 # A source belongs to the first library that names it or its folder. The longest compilations come first.
-library(training          SOURCES bench/train      USES harness partitions products)
+library(training          SOURCES bench/train      USES harness partitions products LINKS CLI11::CLI11)
 library(kernel_benchmarks SOURCES bench/kernels    USES throughput LINKS $<TARGET_NAME_IF_EXISTS:benchmark::benchmark>)
 library(comm_benchmarks   SOURCES bench/comm       USES harness)
 library(throughput        SOURCES bench/throughput USES training)
@@ -26,15 +26,8 @@ if(WITH_CUDA)
   add_emulator_tools()
 endif()
 
-program(train        bench/train/train_main.cc            training        CUDA)
-program(comm_bench   bench/comm/comm_bench_main.cc        comm_benchmarks CUDA)
-program(bench_train  bench/throughput/bench_train_main.cc throughput      CUDA)
-program(topology     comm/topology/topology_main.cc       comm)
-program(partition    partitions/partition_main.cc         partitions)
-program(comm_example comm/example/comm_example_main.cc    comm)
-if(benchmark_FOUND)
-  program(bench_kernels bench/kernels/bench_kernels_main.cc kernel_benchmarks CUDA)
-endif()
+# Each NAME_main.cc is the program BUILD/bin/NAME. It links the library of its folder, or else the driver's.
+add_programs(DEFAULT training)
 
 include(tools/cmake/checksums.cmake)
 include(tools/cmake/install.cmake)
@@ -42,4 +35,7 @@ if(BUILD_TESTING AND GTest_FOUND)
   enable_testing()
   include(tools/cmake/simgrid.cmake)
   include(tools/cmake/tests.cmake)
+elseif(BUILD_TESTING)
+  enable_testing()
+  add_test(NAME GoogleTest_is_missing COMMAND false)
 endif()

@@ -2,11 +2,11 @@
 # The image holds no copy of the suite. Mount your clone at /skewbench, so that programs and results stay in it.
 FROM debian:13
 
-COPY tools/setup /tmp/tools/setup
+COPY tools/setup/packages.debian /tmp/
 RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates git make \
-    && /tmp/tools/setup/install.sh /tmp/build --system \
-    && rm -rf /tmp/tools /tmp/build /var/lib/apt/lists/*
+       $(sed '/^$/q; s/#.*//; s/^[^ ]*//' /tmp/packages.debian) \
+    && rm -rf /tmp/packages.debian /var/lib/apt/lists/*
 
 # VS Code gives this user your ID. `docker run --user` brings an ID of its own, which must be able to write here too.
 RUN useradd --create-home --shell /bin/bash developer && chmod 777 /home/developer

@@ -1,4 +1,4 @@
-// Headers that nearly every source includes, precompiled once (tools/setup/build.mk).
+// Headers that nearly every source includes, precompiled once (tools/cmake/flags.cmake).
 // Each source still includes what it uses.
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -136,7 +136,7 @@ def run_checker(root: Path, name: str, *arguments: str) -> list[str]:
     """Returns the output of a tool of this environment if it fails. It finds the package in `root`."""
     tool = find_tool(name)
     if not tool:
-        return [f"{name} is not installed; run `make setup` with Python 3.10 or later"]
+        return [f"{name} is not installed; run `make lint` with Python 3.10 or later"]
     environment = {**os.environ, "PYTHONPATH": str(root / "python")}
     done = subprocess.run([tool, *arguments], cwd=root, env=environment, capture_output=True, text=True)
     return [f"{done.stdout}{done.stderr}{name} failed"] if done.returncode else []

@@ -19,7 +19,7 @@ import pytest
 from skewbench.launch import launch
 from skewbench.paths import ROOT
 
-# run_tests.py sets both variables. Plain pytest assumes that the kernels were built if nvcc is installed.
+# `make test` sets both variables. Plain pytest assumes that the kernels were built if nvcc is installed.
 IS_FULL = bool(os.environ.get("SKEWBENCH_TEST_FULL"))
 HAS_CUDA = os.environ.get("SKEWBENCH_TEST_CUDA", "on_cpu" if shutil.which("nvcc") else "none") != "none"
 HAS_GIT = bool(shutil.which("git")) and (ROOT / ".git").exists()

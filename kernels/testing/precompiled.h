@@ -1,4 +1,4 @@
-// Headers that nearly every test includes, precompiled once (tools/setup/build.mk).
+// Headers that nearly every test includes, precompiled once (tools/cmake/tests.cmake).
 // Each test still includes what it uses.
 #include <gtest/gtest.h>
 

@@ -42,7 +42,7 @@ def program(name: str) -> Path:
 
 @functools.cache  # once is enough, and an edit must not end a sweep that is under way
 def require_current(program: Path) -> None:
-    """Raises Error if make has built BUILD/bin/NAME from other sources than the clone has now."""
+    """Raises Error if BUILD/bin/NAME was built from other sources than the clone has now."""
     build = program.parents[1]
     if not IN_CLONE or not program.exists() or not (build / "stamps").is_dir():
         return
@@ -60,9 +60,9 @@ def build_advice(build: Path, march: str = "") -> str:
     command = ["make", "build"]
     if not is_default:
         command.append(f"BUILD={build.name if build.parent == ROOT else relative(build)}")
-    stamp = build / "stamps/compile"  # "CXX MPICXX -std=... -march=..."
-    settings = re.search(r"(\S+) -std=.* -march=(\S+)", stamp.read_text()) if stamp.exists() else None
-    mpicxx, built_for = settings.groups() if settings else ("mpicxx", "native")
+    cache = build / "CMakeCache.txt"
+    settings = dict(re.findall(r"(?m)^(MPICXX|MARCH):\w+=(.+)", cache.read_text("utf-8"))) if cache.exists() else {}
+    mpicxx, built_for = settings.get("MPICXX", "mpicxx"), settings.get("MARCH", "native")
     if "mpi" in mpicxx and mpicxx != "mpicxx":
         command.append(f"MPICXX={mpicxx}")
     if march or built_for != "native":
@@ -71,12 +71,12 @@ def build_advice(build: Path, march: str = "") -> str:
 
 
 def cuda_record(program: Path) -> Path:
-    """Returns the file in which make lists the CUDA libraries that it has linked into a program."""
+    """Returns the file beside a program that is empty unless the program was built with CUDA."""
     return program.with_name(f".{program.name}.cuda")
 
 
 def lacks_cuda(program: Path) -> bool:
-    """Returns whether make has recorded that a program has no CUDA. Does not start it."""
+    """Returns whether the build has recorded that a program has no CUDA. Does not start it."""
     record = cuda_record(program)
     return record.exists() and not record.read_bytes().strip()
 

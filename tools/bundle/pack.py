@@ -14,12 +14,11 @@ from pathlib import Path
 import click
 
 from skewbench import Error
-from skewbench.launch import cleanup, mpi_launcher
+from skewbench.launch import cleanup, mpi_launcher, repository
 from skewbench.launch.launch import output
 from skewbench.paths import BUILD, ROOT
-from tools import gtest_programs
-from tools.setup import layout
 
+PROGRAMS = ("train", "comm_bench", "bench_train", "bench_kernels", "partition", "topology")
 TOOLS = ("cat", "date", "grep", "mkdir", "nproc", "rm", "tail", "timeout")  # what gpu_day calls
 SOURCES = (
     "LICENSE",
@@ -252,24 +251,30 @@ def fill(bundle: Bundle, programs: list[Path], toolkit: str) -> None:
             bundle.add_program(program, name)
     bundle.add_libraries(programs + bundle.add_mpi())
     bundle.write_probes()
-    layout.copy_sources(SOURCES, bundle.root)
+    for name in SOURCES:
+        if (ROOT / name).is_dir():
+            shutil.copytree(ROOT / name, bundle.root / name, ignore=shutil.ignore_patterns(".*", "__pycache__"))
+        else:
+            shutil.copy(ROOT / name, bundle.new_file(name))
     usage = (ROOT / "tools/bundle/usage.md").read_text()
     bundle.new_file("README.md").write_text(usage.replace("@CUDA@", cuda_requirement(toolkit)))
     bundle.wrap("gpu_day", "start_gpu_day")
     bundle.wrap("bin/python", "start_python")
-    layout.write_revision(bundle.root / "libexec/bin")
-    gtest_programs.write_gpu_list(bundle.root)
+    bundle.new_file("libexec/bin/revision").write_text(" ".join(repository.state()) + "\n")
+    shutil.copy(BUILD / "gpu/tests.txt", bundle.new_file("gpu/tests.txt"))
     unknown = bundle.add_licences(toolkit)
     if unknown:
         print(f"bundle: licences/INDEX names {len(unknown)} files without a licence; add theirs before you pass it on")
 
 
 @click.command()
-@click.argument("programs", nargs=-1, required=True, type=Path)
 @click.option("--out", required=True, type=Path, help="NAME.tar.xz, or NAME.tar for no compression.")
-@click.option("--toolkit", default="", help="The folder of the CUDA toolkit, for its version and licence.")
-def main(programs: tuple[Path, ...], out: Path, toolkit: str) -> None:
-    """Pack PROGRAMS of the build folder for a machine without packages."""
+def main(out: Path) -> None:
+    """Pack the programs and tests of the build folder for a machine without packages."""
+    tests = sorted(set((BUILD / "stamps/test_programs").read_text().split()))
+    programs = [BUILD / "bin" / name for name in PROGRAMS] + [BUILD / name for name in tests]
+    nvcc = (BUILD / "stamps/cuda").read_text().strip()
+    toolkit = str(Path(nvcc).resolve().parents[1]) if nvcc else ""
     print(f"bundle: packing {out}", flush=True)
     cleanup.catch_signals()
     os.environ["LC_ALL"] = "C"  # we parse what the tools print
@@ -278,7 +283,7 @@ def main(programs: tuple[Path, ...], out: Path, toolkit: str) -> None:
         tar += ["-I", XZ]
     try:
         with tempfile.TemporaryDirectory(dir=out.parent) as folder:
-            fill(Bundle(Path(folder, "skewbench")), list(programs), toolkit)
+            fill(Bundle(Path(folder, "skewbench")), programs, toolkit)
             output(*tar, "skewbench", cwd=folder)
             os.replace(Path(folder, "archive"), out)
     except (OSError, Error) as error:

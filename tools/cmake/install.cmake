@@ -34,9 +34,13 @@ foreach(program IN LISTS PROGRAMS)
 endforeach()
 install(PROGRAMS tools/setup/task_python.sh DESTINATION ${share}/build/bin RENAME python ${only_on_request})
 
-# The programs take the revision that their results name from this file.
+# The programs take the revision that their results name from this file, so they must have been built from it.
 find_program(Python_EXECUTABLE python3)
-install(CODE "execute_process(COMMAND \"${Python_EXECUTABLE}\" -B -c \"from skewbench.launch.repository import state; print(*state())\"
-  WORKING_DIRECTORY \"${PROJECT_SOURCE_DIR}/python\" OUTPUT_FILE \"${PROJECT_BINARY_DIR}/stamps/revision\" COMMAND_ERROR_IS_FATAL ANY)"
-  ${only_on_request})
+string(CONFIGURE [[
+  set(ENV{SKEWBENCH_BUILD} "@PROJECT_BINARY_DIR@")
+  execute_process(COMMAND "@Python_EXECUTABLE@" -Bc
+    "from skewbench.launch.repository import state; from skewbench.paths import program; program('train'); print(*state())"
+    WORKING_DIRECTORY "@PROJECT_SOURCE_DIR@/python" OUTPUT_FILE "@PROJECT_BINARY_DIR@/stamps/revision" COMMAND_ERROR_IS_FATAL ANY)
+  ]] write_revision @ONLY)
+install(CODE "${write_revision}" ${only_on_request})
 install(FILES ${PROJECT_BINARY_DIR}/stamps/revision DESTINATION ${share}/build/bin ${only_on_request})

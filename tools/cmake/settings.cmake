@@ -1,5 +1,9 @@
 # The settings of a build, and the choice of the compiler, which must precede project().
 
+if(CMAKE_CURRENT_SOURCE_DIR STREQUAL CMAKE_CURRENT_BINARY_DIR)
+  message(FATAL_ERROR "A build in this folder would replace its Makefile. Delete CMakeCache.txt and CMakeFiles, and run `cmake -B build`.")
+endif()
+
 # Declares a setting that the environment may give, as it does for pip.
 function(setting name default help)
   if(DEFINED ENV{${name}})
@@ -40,14 +44,17 @@ if(NOT MPICXX)
     set(MPICXX CC)
   endif()
 endif()
-find_program(MPI_CXX_COMPILER ${MPICXX} NO_CMAKE_SYSTEM_PATH)
+separate_arguments(wrapper_options UNIX_COMMAND "${MPICXX}")
+list(POP_FRONT wrapper_options wrapper)
+find_program(MPI_CXX_COMPILER ${wrapper} NO_CMAKE_SYSTEM_PATH)
+list(JOIN wrapper_options " " MPI_COMPILER_FLAGS)
 
 # One compiler builds everything. By default it is g++, unless MPI's wrapper calls another.
 if(NOT CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
   execute_process(COMMAND g++ -dumpversion OUTPUT_VARIABLE of_gcc ERROR_QUIET)
-  execute_process(COMMAND ${MPI_CXX_COMPILER} -dumpversion OUTPUT_VARIABLE of_wrapper ERROR_QUIET)
+  execute_process(COMMAND ${MPI_CXX_COMPILER} ${wrapper_options} -dumpversion OUTPUT_VARIABLE of_wrapper ERROR_QUIET)
   if(of_wrapper AND NOT of_wrapper STREQUAL of_gcc)
-    set(CMAKE_CXX_COMPILER ${MPI_CXX_COMPILER})
+    set(CMAKE_CXX_COMPILER ${MPI_CXX_COMPILER} ${wrapper_options})
   elseif(of_gcc)
     set(CMAKE_CXX_COMPILER g++)
   endif()

@@ -3,11 +3,12 @@
 # A test is one C++ or Python file. C++ files run once for each number of ranks and each thread order of the emulator.
 # Its labels are `basic` or `more`, for `make test` or `make test-more`, and `needs:TARGET` for what it must have built.
 # Environment: SKEWBENCH_TEST_FULL=1 adds the long tests, and SKEWBENCH_TEST_ONLY=REGEX chooses files or single tests.
-cmake_policy(VERSION 3.25)
+cmake_policy(VERSION 3.25...3.31)
 include(${CMAKE_CURRENT_LIST_DIR}/slower.cmake)
 set(start ${CMAKE_CURRENT_LIST_DIR}/start.py)
 set(full "$ENV{SKEWBENCH_TEST_FULL}")
-set(only "$ENV{SKEWBENCH_TEST_ONLY}")
+string(REGEX REPLACE ".*::([A-Za-z0-9_]+).*" "\\1" only "$ENV{SKEWBENCH_TEST_ONLY}")  # pytest prints FILE::TEST[PARAMETER]
+string(REPLACE "\\d" "[0-9]" only "${only}")
 if(only STREQUAL "")
   set(only .)
 endif()
@@ -75,7 +76,7 @@ function(add_python_file file)
   set(python ${build}/venv/bin/python)
   set(needs programs)
   if(file MATCHES "${SLOWER}")
-    list(APPEND needs tests pytorch)
+    list(APPEND needs tests all_tools)  # the Makefile then sets up PyTorch and the linters
   endif()
   if(NOT file MATCHES "${only}")
     matching_tests(chosen ${file} "^ *(def|class) (test_[A-Za-z0-9_]+|[A-Za-z0-9_]*Test[A-Za-z0-9_]*)" "\\2")

@@ -52,7 +52,7 @@ def main(folder: Path) -> int:
             totals[kind] += count
             if kind == "skipped":
                 print(f"skipped {count} of {name}: {reason}")
-    print(f"\n{len(runs)} runs in {suite.get('time')} s")
+    print(f"\n{len(runs)} runs in {suite.get('time')} s" if runs else "no test has such a name")
     for name, counts in runs.items():
         if counts["failed", ""]:
             print(f"failed: {name}")

@@ -8,7 +8,8 @@ dependencies:
   - binutils
   - openmpi
   - make
-  - pkg-config
+  - cmake
+  - ninja
   - hdf5=*=nompi*
   - onednn=*=omp*
   - fmt<13

@@ -60,7 +60,7 @@ commands() {
   cat <<'END'
 apt-get update -qq
 DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends python3-venv libopenmpi-dev openmpi-bin libhdf5-dev \
-  pkg-config libdnnl-dev libcli11-dev libfmt-dev zlib1g-dev libbenchmark-dev dataset-fashion-mnist >/dev/null
+  libdnnl-dev libcli11-dev libfmt-dev zlib1g-dev libbenchmark-dev dataset-fashion-mnist >/dev/null
 python3 -m venv /environment
 /environment/bin/pip install -v /skewbench
 mkdir /elsewhere

@@ -38,7 +38,7 @@ LANGUAGES = {
     ".cu": "cuda",
     ".cuh": "cuda",
     ".h": "cpp",
-    ".mk": "make",
+    ".cmake": "cmake",
     ".py": "python",
     ".sh": "sh",
     ".toml": "toml",

@@ -1,6 +1,6 @@
 """Git queries about the clone: its files, its revision, and whether a driver was built from that revision.
 
-It needs only the standard library, because the build step of pip imports it.
+It needs only the standard library, because the build imports it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from skewbench import Error
 from skewbench.launch import launch
 from skewbench.paths import BUILD, IN_CLONE, ROOT
 
-# tools/setup/build.mk puts the output of sha256sum for all the driver's sources into the program, as one string.
+# tools/cmake/record_sources.sh puts the output of sha256sum for all the driver's sources into the program, as one string.
 FIRST_SOURCE = b"  bench/train/train_main.cc\n"
 HASH_LENGTH = 64
 

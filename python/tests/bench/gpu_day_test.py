@@ -13,7 +13,6 @@ import pytest
 from skewbench.launch import launch, mpi_launcher
 from skewbench.paths import ROOT
 from tests.fixture import BUILD, FolderTest, capture, processes, wait_for, write_file
-from tools import gtest_programs
 
 TEST = "../gpu/tests/kernels/conv2d/conv2d_cuda_test"
 HANG = 'echo last words; setsid sleep 100 & echo $! >"$GPU_DAY_BUILD/child"; wait'
@@ -167,9 +166,9 @@ class CommandsTest(FolderTest):
         self.assertEqual([name for name in names if not re.search(rf"{name}\w*_kernel".encode(), driver)], [])
 
 
-def test_the_list_of_tests_begins_with_kernels_and_gives_mpi_tests_their_ranks(tmp_path):
-    gtest_programs.write_gpu_list(tmp_path)
-    lines = (tmp_path / "gpu/tests.txt").read_text().splitlines()
+@pytest.mark.cuda
+def test_the_list_of_tests_begins_with_kernels_and_gives_mpi_tests_their_ranks():
+    lines = (BUILD / "gpu/tests.txt").read_text().splitlines()
     assert lines[0].startswith("kernels/")
     assert {len(line.split()) for line in lines if "_mpi_test" in line} == {2}
-    assert not [line for line in lines if "cuda_on_cpu" in line]
+    assert not [line for line in lines if "emulator" in line]

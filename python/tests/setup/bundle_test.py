@@ -15,9 +15,7 @@ import pytest
 from skewbench.hdf5_file import read_attributes
 from skewbench.paths import BUILD, ROOT
 from tests.fixture import capture, write_file
-from tools import gtest_programs
 from tools.bundle import pack
-from tools.setup import layout
 from tools.testing import HAS_CUDA
 
 ARCHIVE = BUILD / "skewbench.tar.xz"
@@ -65,11 +63,13 @@ class BundleTest(unittest.TestCase):
         self.assertLessEqual(ARCHIVE.stat().st_size, 58e6)
 
     def test_every_program_starts(self):
-        for name in layout.PROGRAMS:
+        for name in pack.PROGRAMS:
             self.inside(f"LD_BIND_NOW=1 bin/{name} --help")
-        for program in gtest_programs.find(ROOT):
-            if not program.tests_emulator and (HAS_CUDA or not program.runs_cuda):
-                self.inside(f"LD_BIND_NOW=1 {program.path(Path(), on_gpu=True)} --gtest_list_tests")
+        for folder in ("base", "bench", "comm", "kernels", "partitions"):
+            for source in (ROOT / folder).rglob("*_test.cc"):
+                tests = "gpu/tests" if "_cuda_" in source.name else "tests"
+                if HAS_CUDA or tests == "tests":
+                    self.inside(f"LD_BIND_NOW=1 {tests}/{source.relative_to(ROOT).with_suffix('')} --gtest_list_tests")
 
     def test_two_ranks_train(self):
         self.train_as_the_readme_says()

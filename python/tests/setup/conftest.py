@@ -25,7 +25,7 @@ def folder(tmp_path):
 @pytest.fixture
 def clone(folder):
     """The same folder, with a copy of the sources."""
-    for name in ("Makefile", "pyproject.toml", "README.md", "LICENSE"):
+    for name in ("Makefile", "CMakeLists.txt", ".gitignore", "pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, folder)
     for name in SOURCES.split():
         shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
@@ -60,20 +60,6 @@ def python(clone, call):
     """The Python of the copy's build folder. It borrows the packages of the one that runs the tests."""
     call("make", "venv", "PIP=no", f"PYTHON3={sys.executable}")
     return clone / "build/venv/bin/python"
-
-
-@pytest.fixture
-def compiler_without(tmp_path):
-    """Returns a compiler that cannot link a library, such as "fmt"."""
-
-    def write(library):
-        script = tmp_path / f"without_{library}"
-        failure = f'*-l{library}*) echo "cannot find -l{library}"; exit 1 ;;'
-        script.write_text(f'#!/bin/sh\ncase "$*" in {failure} esac\nexec c++ "$@"\n')
-        script.chmod(0o755)
-        return str(script)
-
-    return write
 
 
 @pytest.fixture

@@ -1,17 +1,18 @@
-"""Tests of `make install` and `pip install .`, with the programs that are built already."""
+"""Tests `make install`, pip, and the installed library. Only the long tests compile the programs again."""
 
 import os
 import re
-import shlex
 import shutil
-from importlib import metadata
+import sys
 
 import h5py
 import pytest
 
 from skewbench import __version__
 from skewbench.hdf5_file import read_attributes
-from skewbench.paths import BUILD
+from skewbench.launch import launch, mpi_launcher, repository
+from skewbench.paths import BUILD, ROOT
+from tests.fixture import write_file
 
 TINY_SWEEP = """name = "tiny"
 reason = "a test"
@@ -23,14 +24,9 @@ workers = 2
 epochs = 1
 topology = "file:edges.txt"
 """
-# In the place of compiling, this make copies the driver and leaves the other programs empty.
-MAKE = """#!/bin/sh
-for last; do :; done
-case $last in TARGETS=*) ;; *) exec {make} "$@" ;; esac
-for program in ${{last#*=}}; do install -D /dev/null $program; done
-cp {train} ${{program%/*}}
-echo >${{program%/*}}/.train.cuda
-"""
+# Compiling without optimisation shortens the long tests.
+QUICK_BUILD = ";".join(f"OPTIMIZE_{level}=-O0" for level in ("compute", "cold", "thin", "reference"))
+PIP_INSTALL = "-m pip install --no-index --no-deps --no-build-isolation --no-compile".split()
 
 
 @pytest.fixture
@@ -39,32 +35,20 @@ def revision(clone, call):
     if not shutil.which("git"):
         pytest.skip("git is not installed")
     call("git", "init", "-q")
-    call("git", "-c", "user.name=A", "-c", "user.email=a@example.org", "commit", "-qm", "Start", "--allow-empty")
+    call("git", "add", ".")
+    call("git", "-c", "user.name=A", "-c", "user.email=a@example.org", "commit", "-qm", "Start")
     return call("git", "rev-parse", "HEAD").strip()
 
 
 @pytest.fixture
-def path_for_pip(tmp_path):
-    """A PATH whose make compiles nothing."""
-    versions = [package.version for package in metadata.distributions(name="setuptools")]
-    if not versions or int(versions[0].split(".")[0]) < 77 or not list(metadata.distributions(name="pip")):
-        pytest.skip("this Python lacks pip or setuptools 77")
-    make = tmp_path / "bin/make"
-    make.parent.mkdir()
-    make.write_text(MAKE.format(make=shlex.quote(shutil.which("make")), train=shlex.quote(str(BUILD / "bin/train"))))
-    make.chmod(0o755)
-    return f"{make.parent}:{os.environ['PATH']}"
+def environment(clone, call, tmp_path):
+    """The bin/ of a Python environment outside the copy. It borrows the packages of the one that runs the tests."""
+    call("make", "venv", "PIP=no", f"PYTHON3={sys.executable}", f"BUILD={tmp_path}/outside")
+    next(tmp_path.glob("outside/venv/lib/*/site-packages/skewbench.pth")).unlink()
+    return tmp_path / "outside/venv/bin"
 
 
-@pytest.fixture
-def pip_install(clone, call, python, path_for_pip):
-    """Runs `pip install` without a network, into the environment of the fixture `python`."""
-    next(clone.glob("build/venv/lib/*/site-packages/skewbench.pth")).unlink()
-    command = [python, *"-m pip install --no-index --no-deps --no-build-isolation --no-compile".split()]
-    return lambda *words, **options: call(*command, *words, PATH=path_for_pip, **options)
-
-
-def use_elsewhere(call, command, work, revision):
+def use_elsewhere(call, command, work, revision, has_cuda=False):
     """Trains, reports and plans a Slurm job with an installed command, in the new folder `work`."""
     work.mkdir()
     (work / "edges.txt").write_text("0 1\n")
@@ -77,7 +61,7 @@ def use_elsewhere(call, command, work, revision):
     assert skewbench("--version") == f"skewbench {__version__}\n"
     assert str(work) in skewbench("sweep submit tiny.toml --cluster jobs/clusters/cpu.toml --dry-run")
     on_gpus = skewbench("sweep submit tiny.toml --cluster jobs/clusters/gpu.toml --dry-run")
-    assert re.search("without CUDA.* install skewbench again", " ".join(on_gpus.split()))
+    assert bool(re.search("without CUDA.* install skewbench again", " ".join(on_gpus.split()))) != has_cuda
     skewbench("sweep run tiny.toml --ranks 1")
     (result,) = work.glob("results/runs/tiny/*.h5")
     with h5py.File(result) as file:
@@ -88,47 +72,79 @@ def use_elsewhere(call, command, work, revision):
 
     task_python = skewbench("--bin-dir").strip() + "/python"
     root = call(task_python, "-c", "import skewbench.paths as p; print(p.ROOT)", cwd=work)
+    assert root.endswith("/site-packages/skewbench/share\n")
     assert task_python == root.strip() + "/build/bin/python"
     script = re.search(r"\S+/pytorch\.py", skewbench("bench gpu --phases pytorch --list"))[0]
     assert os.path.exists(os.path.join(root.strip(), script))
 
 
-def test_make_installs_a_prefix_that_can_be_moved_and_removed(clone, call, python, path_for_pip, revision, tmp_path):
-    call("tools/setup/install_programs.sh", clone / "staged", "build", PATH=path_for_pip)
-    assert not (clone / "build-pip/bin").exists(), "the programs of build/ are reused"
+def test_make_installs_a_prefix_that_can_be_moved_and_removed(clone, call, python, tmp_path):
+    shutil.copy(BUILD / "cmake_install.cmake", clone / "build")  # it installs the programs that are built already
+    call("make", "--assume-old=build", "install", f"DESTDIR={clone}", "PREFIX=/staged")
     prefix = (clone / "staged").rename(clone / "prefix")
-    shutil.rmtree(clone / "python")
-    use_elsewhere(call, prefix / "bin/skewbench", tmp_path / "work", revision)
+    has_cuda = bool((BUILD / "bin/.train.cuda").read_text())
+    use_elsewhere(call, prefix / "bin/skewbench", tmp_path / "work", repository.state()[0], has_cuda)
 
+    package = next(prefix.glob("libexec/skewbench/lib/*/site-packages/skewbench"))
+    assert not [*package.rglob("*_test.*"), *package.rglob("tests"), *package.rglob("tools"), *package.rglob("*.cc")]
     added = prefix / "bin/another_program"
     added.touch()
     call("make", "uninstall", f"DESTDIR={clone}", "PREFIX=/prefix")
     assert [path for path in prefix.rglob("*") if not path.is_dir()] == [added]
 
 
-def test_pip_installs_without_google_benchmark(clone, call, pip_install, revision, compiler_without, tmp_path):
-    before = set((clone / "build").iterdir())
-    pip_install(".", CXX=compiler_without("benchmark"))
-    assert set((clone / "build").iterdir()) == before
-
-    site = next(clone.glob("build/venv/lib/*/site-packages"))
-    assert "Tag: py3-none-linux_" in next(site.glob("skewbench-*/WHEEL")).read_text()
-    assert not [*site.rglob("*_test.*"), *site.rglob("tests"), *site.rglob("tools"), *site.rglob("*.cc")]
-    for source in (clone / "python/skewbench").rglob("*"):
-        if source.is_file() and source.suffix not in (".cc", ".md", ".pyc"):
-            assert (site / source.relative_to(clone / "python")).exists(), "see package-data in pyproject.toml"
-    shutil.rmtree(clone / "python")
-    command = clone / "build/venv/bin/skewbench"
-    use_elsewhere(call, command, tmp_path / "work", revision)
-    assert re.fullmatch(r"skewbench: Google Benchmark was missing.*\n", call(command, "bench", "kernels", fails=True))
+@pytest.mark.full
+def test_the_wheel_of_a_source_archive_works_without_the_clone(clone, call, environment, tmp_path):
+    settings = f"{QUICK_BUILD};CMAKE_DISABLE_FIND_PACKAGE_benchmark=ON"
+    build = [sys.executable, "-m", "build", "--no-isolation", "--skip-dependency-check", "--outdir", tmp_path]
+    call(*build, timeout=None, SKBUILD_CMAKE_DEFINE=settings)
+    shutil.rmtree(clone)
+    (wheel,) = tmp_path.glob(f"skewbench-{__version__}-py3-none-linux_*.whl")
+    call(environment / "python", *PIP_INSTALL, wheel, cwd=tmp_path)
+    use_elsewhere(call, environment / "skewbench", tmp_path / "work", "unknown")
+    said = call(environment / "skewbench", "bench", "kernels", cwd=tmp_path, fails=True)
+    assert re.fullmatch(r"skewbench: Google Benchmark was missing.*\n", said)
 
 
-def test_pip_names_a_missing_library_in_one_line(pip_install, compiler_without):
-    said = pip_install(".", CXX=compiler_without("fmt"), fails=True)
-    assert re.search(r"\[1 lines? of output\]\s+skewbench: building needs fmt; .* libfmt-dev", said), said
+@pytest.mark.full
+def test_pip_installs_from_git(clone, call, environment, revision, tmp_path):
+    call(environment / "python", *PIP_INSTALL, f"git+{clone.as_uri()}", timeout=None, SKBUILD_CMAKE_DEFINE=QUICK_BUILD)
+    shutil.rmtree(clone)
+    use_elsewhere(call, environment / "skewbench", tmp_path / "work", revision)
 
 
-def test_an_editable_package_runs_from_the_clone(clone, call, pip_install):
-    pip_install("-e", ".")
-    assert call(clone / "build/venv/bin/skewbench", "--bin-dir") == f"{clone}/build/bin\n"
-    assert (clone / "build/bin/train").exists()
+def test_pip_takes_the_compiler_of_mpi_and_names_a_missing_library(call, environment, tmp_path, monkeypatch):
+    monkeypatch.delenv("CXX", raising=False)
+    script = '#!/bin/sh\n[ "$1" != -dumpversion ] || exec echo 99\nexec mpicxx "$@"'
+    wrapper = write_file(tmp_path / "site_mpicxx", script, executable=True)
+    settings = {"SKBUILD_CMAKE_DEFINE": "CMAKE_DISABLE_FIND_PACKAGE_fmt=ON", "MPICXX": str(wrapper)}
+    said = call(environment / "python", *PIP_INSTALL, ".", fails=True, **settings)
+    assert f"CXX compiler: {wrapper}" in said
+    assert "fmt 8 or later: sudo apt-get install libfmt-dev" in said
+
+
+def test_an_editable_package_runs_from_the_clone(clone, call, environment):
+    call(environment / "python", *PIP_INSTALL, "-e", ".")
+    assert call(environment / "skewbench", "--bin-dir") == f"{clone}/build/bin\n"
+
+
+def test_another_project_links_the_installed_library_without_hdf5(call, folder):
+    call("cmake", "--install", BUILD, "--prefix", "staged")
+    prefix = (folder / "staged").rename(folder / "prefix")
+    assert not [path for path in prefix.rglob("*.cmake") if re.search(f"(?i)hdf5|{ROOT}/(?!.deps)", path.read_text())]
+
+    page = (ROOT / "docs/comm_cpp.md").read_text(encoding="utf-8")
+    public = re.findall(r"(?m)^\| `([\w/]+\.h)`", page)
+    assert "comm/gossip/gossip.h" in public
+    shutil.copy(ROOT / "comm/example/comm_example_main.cc", folder / "example.cc")
+    write_file(folder / "headers.cc", "".join(f'#include "{name}"\n' for name in public))
+    shared = "add_library(shared SHARED example.cc headers.cc)\ntarget_link_libraries(shared skewbench::comm -Wl,-z,defs)"
+    write_file(folder / "CMakeLists.txt", re.search(r"(?s)```cmake\n(.*?)```", page)[1] + shared)
+    compiler = re.search(r"(?m)^CMAKE_CXX_COMPILER:\w+=(.*)", (BUILD / "CMakeCache.txt").read_text())
+    call("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", CXX=compiler[1])
+    call("cmake", "--build", "build")
+
+    example = folder / "build/example"
+    assert "hdf5" not in call("ldd", example, "build/libshared.so")
+    output = call(*mpi_launcher.find_launcher(example).start([example], 2, bind=False), **launch.environment())
+    assert "worker 1: gossip 0.500, RelaySum 0.500, QSGD 0.500" in output

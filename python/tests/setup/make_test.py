@@ -1,12 +1,8 @@
-"""Tests of the Makefile and the set-up. They plan builds with `make -n`, and compile only probes."""
+"""Tests of the Makefile, the set-up and CMake. They compile only probes and single files."""
 
-import json
 import os
 import re
-import shlex
 import shutil
-import subprocess
-from pathlib import Path
 
 import pytest
 
@@ -15,106 +11,101 @@ from skewbench.results.results_file import read_run
 from tests.fixture import BUILD, write_file
 
 pytestmark = pytest.mark.usefixtures("clone")
+SMALL_TARGET = "build/processor_check"
 
 
 @pytest.fixture
-def plan(call):
-    """Returns the commands that make would run. A dry run accepts any command as nvcc."""
-    return lambda *words: call("make", "-n", "NVCC=true", *words)
+def commands(call):
+    """Returns the commands that build a target of CMake."""
+    return lambda target: call("ninja", "-C", "build", "-t", "commands", target)
 
 
-def test_help_and_plans_write_nothing(clone, call, plan):
+def test_help_and_plans_write_nothing(clone, call):
     before = set(clone.rglob("*"))
     assert max(map(len, call("make", "help").splitlines())) <= 80
-    for words in (["run"], ["test", "ONLY=x"], ["install"], ["deps"], ["compile_commands.json"], ["docs"], ["site"]):
-        plan(*words)
+    call("make", "-n", "run", "test", "install", "deps", "bundle", "site")
     assert set(clone.rglob("*")) == before
 
 
-def test_run_leaves_cuda_out_and_build_compiles_the_same_objects(call, plan):
-    if [*Path("/dev").glob("nvidia[0-9]*"), *Path("/dev").glob("dxg")]:
-        pytest.skip("this machine has a GPU")
-    run, build = plan("run"), plan("build")
-    assert not re.search(r"\.cu\.o|-lcud|python_setup|\bsite\b", run)
-    assert ".cu.o" in build
-    compiles = re.compile(r".*(?: -c |>build/stamps/compile).*")
-    assert len(compiles.findall(run)) > 20
-    assert set(compiles.findall(run)) <= set(compiles.findall(build))
-    call("make", "NVCC=true", "build/stamps/cuda")
-    assert ".cu.o" in plan("run"), "a driver that has CUDA keeps it"
+def test_common_variables_of_the_environment_change_nothing(call):
+    site = dict.fromkeys("BUILD CHECK CUDA DATA DEPS ONLY OPTIONS PREFIX REVISION SANITIZE UNITY V".split(), "/site")
+    command = "make -n run test deps docs install bit-identical clean".split()
+    assert call(*command, **site) == call(*command)
 
 
 @pytest.mark.cuda
-def test_cuda_arch_follows_the_gpu_and_keeps_the_emulators_ptx(clone, call, path_with_gpu):
-    target, kept = "build/obj/bench/throughput/peaks_cuda.cu.o", clone / "build/cuda/bench/throughput/peaks_cuda"
-    make = ["make", "NVCC=nvcc", target]
-    assert "CUDA_ARCH 61 is left out" in call(*make, PATH=path_with_gpu("8.9\n7.5\n6.1"))
+def test_cuda_follows_the_gpu_and_changes_no_other_object(clone, call, commands, path_with_gpu):
+    call("make", SMALL_TARGET)
+    without = {line for line in commands("train").splitlines() if " -c " in line}
+    assert "dnnl" not in commands("comm_bench")
+
+    make = ["make", "NVCC=nvcc", "build/throughput_device"]
+    assert "61 is left out" in call(*make, PATH=path_with_gpu("8.9\n7.5\n6.1"))
+    assert len(without) > 20 and without < set(commands("train").splitlines())
+    kept = clone / "build/cuda/bench/throughput/peaks_cuda"
     assert set(re.findall(r"'sm_(\d+)'", (kept / "ptxas.txt").read_text())) == {"75", "80", "89", "90"}
     assert "mma.sync" in (kept / "peaks_cuda.ptx").read_text()
-    assert (kept / "peaks_cuda.sm_80.cubin").exists()
-    assert "NVCC" not in call(*make, PATH=path_with_gpu("No devices were found")), "a login node keeps them"
-    commands = call(*make, "-n", "CUDA_ARCH=86", PATH=path_with_gpu("7.5"))
-    assert "sm_86" in commands and "sm_75" not in commands
+    call("make", "NVCC=nvcc", "MARCH=x86-64", SMALL_TARGET, PATH=path_with_gpu("No devices were found"))
+    assert "sm_75" in commands("train"), "a login node keeps them"
+    call("make", "NVCC=nvcc", "CUDA_ARCH=86", SMALL_TARGET, PATH=path_with_gpu("7.5"))
+    assert "sm_86" in commands("train") and "sm_75" not in commands("train")
+
+    write_file(clone / "cudnn/include/cudnn_version.h", "#define CUDNN_MAJOR 8\n#define CUDNN_MINOR 77\n")
+    write_file(clone / "cudnn/lib/libcudnn.so", "")
+    assert re.search(r"cuDNN +8\.77", call("make", "NVCC=nvcc", f"CUDNN_ROOT={clone}/cudnn", SMALL_TARGET))
 
 
-@pytest.mark.skipif(not Path("/usr/local/cuda/bin/nvcc").exists(), reason="there is no /usr/local/cuda")
-def test_nvcc_need_not_be_on_the_path(call):
-    make = [shutil.which("make"), "-n", "missing", "CXX=false"]  # without a compiler, the probe ends at once
-    assert re.search(r"NVCC='/\S*/nvcc'", call("env", "-u", "NVCC", *make, PATH="/usr/bin:/bin"))
+@pytest.mark.parametrize("release, reason", [("11.8", "12.0 or later is needed"), ("12.4", "unsupported GNU version")])
+def test_an_unusable_nvcc_is_left_out_with_its_reason(call, commands, tmp_path, release, reason):
+    script = (
+        f'#!/bin/sh\n[ $1 != --version ] || exec echo release {release}\necho "error: unsupported GNU version"; exit 1'
+    )
+    nvcc = write_file(tmp_path / "nvcc", script, executable=True)
+    assert reason in " ".join(call("make", SMALL_TARGET, f"NVCC={nvcc}").split())
+    assert ".cu.o" not in commands("train")
 
 
-def test_a_bundle_without_cuda_ignores_the_toolkit_of_the_environment(call):
-    assert "--toolkit ''" in call("make", "-n", "bundle", "CAN_BUNDLE=yes", "PARALLEL_MAKE=true", CUDA_HOME="/cuda")
+def test_other_settings_compile_again_and_clean_keeps_foreign_files(clone, call):
+    theirs = write_file(clone / "build_notes/venv/notes.txt", "")
+    assert "is not a build folder" in call("make", "clean", "BUILD=build_notes", fails=True)
+    assert theirs.exists()
+    kept = {write_file(clone / "mine/notes.txt", "")}
+    make = ["make", "BUILD=mine", "mine/processor_check"]
+    assert "Building" in call(*make)
+    assert "Building" not in call(*make, "SANITIZE=no")
+    assert "Building" in call(*make, LIBRARY_PATH="/another/module/lib")
+    kept |= {write_file(clone / "mine/bin/tool", ""), clone / "mine/bin"}
+    kept_elsewhere = write_file(clone / "elsewhere/mine/tests", "")
+    call("make", "clean", "BUILD=mine", CDPATH=f"{clone}/elsewhere")
+    assert kept_elsewhere.exists()
+    assert set((clone / "mine").rglob("*")) == kept
 
 
-def test_run_ends_with_commands_that_can_be_pasted(plan):
-    ending = "printf '%s" + plan("run").rpartition("printf '%s")[2]
-    printed = subprocess.run(ending, shell=True, capture_output=True, text=True).stdout.splitlines()
-    assert printed[-2] == '  export PATH="$PWD/build/bin:$PATH"'
-    assert printed[-1].startswith("  skewbench train ")
+def test_every_build_checks_the_sources_whatever_their_timestamps(clone, call):
+    def build(**options):
+        output = call("cmake", "--build", "build", "--target", "checksums", **options)
+        return output, (clone / "build/stamps/driver_sources.cc").read_text()
 
+    def edit(name, comment):
+        with open(clone / name, "a") as file:
+            file.write(f"{comment} edited\n")
 
-def test_only_the_compilers_dependency_files_are_read(clone, call):
-    for folder, fails in (("venv", False), ("obj", True)):
-        (clone / "build" / folder).mkdir(parents=True)
-        (clone / "build" / folder / "train.d").write_text("$(error read)")
-        call("make", "help", fails=fails)
+    call("make", SMALL_TARGET)
+    versions = [build()[1]]
+    assert "python/skewbench/pytorch/serve.py" in versions[0]
+    assert not re.search(r"_test\.cc|paths\.py|bench/comm|emulator|version\.h\\", versions[0].replace("dnnl_version", ""))
+    for name, comment in (("base/names.h", "//"), ("CMakeLists.txt", "#"), ("tools/cmake/flags.cmake", "#")):
+        edit(name, comment)
+        versions.append(build()[1])
+    assert len(set(versions)) == 4
 
-
-def test_of_the_package_only_what_serves_a_task_identifies_the_driver(plan):
-    hashed = set(re.findall(r"python/skewbench/(?:\w+/)*(\w+)\.py", plan("build/obj/driver_sources.o")))
-    assert {"serve", "torch_task"} <= hashed
-    assert not {"__init__", "__main__", "paths", "api"} & hashed
-
-
-def test_changed_flags_trigger_a_rebuild(call):
-    target = "build/obj/kernels/base/processor.o"
-    assert "CXX" in call("make", target)
-    assert "CXX" not in call("make", target, "NVCC=", "WERROR=1")
-    assert "CXX" in call("make", target, "FLAGS_compute=-O1")
-
-
-def test_set_up_notices_an_edit_with_an_old_timestamp(clone, call, python):
-    target, source = "build/obj/kernels/base/processor.o", clone / "base/processor.cc"
-    call("make", target)
-    source.write_bytes(source.read_bytes() + b"// edited\n")
-    os.utime(source, (0, 0))
-    call("make", "venv")
-    assert "CXX" in call("make", target)
-
-
-def test_the_second_make_keeps_the_objects_of_a_named_compiler(call):
-    target = "build/obj/kernels/base/processor.o"
-    assert "CXX" in call("make", "CXX=c++", target)
-    assert "CXX" not in call("make", "CXX=c++", "in-parallel", f"TARGETS={target}")
-
-
-def test_a_changed_header_compiles_again_in_a_linked_build_folder(clone, call):
-    (clone / "scratch").mkdir()
-    (clone / "build").symlink_to("scratch")
-    target = "build/obj/kernels/device/cudnn_absent.o"
-    call("make", target)
-    assert "CXX" in call("make", target, "--assume-new=kernels/device/device.h")
+    edit("base/processor.cc", "//")
+    os.utime(clone / "base/processor.cc", (0, 0))
+    assert "Building" in call("make", SMALL_TARGET)
+    edit("base/names.h", "//")
+    os.utime(clone / "base/names.h", (0, 0))
+    assert "Build again: base/names.h" in build(fails=True)[0]
+    build()
 
 
 def test_an_environment_without_pip_is_kept_and_imports_its_own_clone(clone, call, python):
@@ -124,7 +115,6 @@ def test_an_environment_without_pip_is_kept_and_imports_its_own_clone(clone, cal
 
 
 def test_the_command_of_a_clone_cannot_be_shadowed(clone, call, python, tmp_path):
-    call("make", "build/bin/skewbench")
     for name in ("skewbench", "pathlib", "click"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('a foreign module')")
     link = tmp_path / "link"
@@ -133,46 +123,7 @@ def test_the_command_of_a_clone_cannot_be_shadowed(clone, call, python, tmp_path
     assert call(link, "--bin-dir") == f"{clone}/build/bin\n"
 
 
-def test_comm_bench_needs_no_onednn(clone, plan):
-    commands = plan("build/bin/comm_bench", "--assume-old=build/stamps/members")  # that stamp lists all sources
-    assert "dnnl" not in commands
-    for source in set(re.findall(r"(?<=\s)(?:kernels|comm|bench)/\S+\.cc", commands)):
-        assert not re.search("#include.*dnnl", (clone / source).read_text(encoding="utf-8")), source
-
-
-def test_a_switch_set_to_zero_is_off(plan):
-    assert "--check" in plan("docs", "CHECK=1")
-    assert not re.search("--check|sanitize", plan("docs", "CHECK=0", "SANITIZE=no"))
-
-
-def test_the_database_lists_every_source_and_quotes_paths(clone, call):
-    (clone / ".deps").mkdir()
-    call("make", "compile_commands.json")
-    entries = json.loads((clone / "compile_commands.json").read_text())
-    commands = {entry["file"]: entry["command"] for entry in entries}
-    assert set(commands) == {str(path.relative_to(clone)) for path in clone.rglob("*.cc")}
-    assert f"{clone}/.deps/include" in shlex.split(commands["bench/train/algorithms/d_psgd.cc"])
-
-
-def test_common_variables_of_the_environment_change_nothing(call):
-    site = dict.fromkeys("BUILD CHECK CUDA DATA DEPS ONLY OPTIONS PREFIX REVISION SANITIZE UNITY V".split(), "/site")
-    command = "make -n PARALLEL_MAKE=true run test deps docs install bit-identical clean".split()
-    assert call(*command, **site) == call(*command)
-
-
-def test_clean_removes_only_what_make_has_built(clone, call):
-    theirs = write_file(clone / "build_notes/venv/notes.txt", "")
-    assert "is not a build folder" in call("make", "clean", "BUILD=build_notes", fails=True)
-    assert theirs.exists()
-    kept = {write_file(clone / "mine/notes.txt", "")}
-    call("make", "BUILD=mine", "mine/bin/skewbench", "mine/obj/kernels/base/processor.o")
-    kept |= {write_file(clone / "mine/bin/tool", ""), clone / "mine/bin"}
-    call("make", "clean", "BUILD=mine")
-    assert set((clone / "mine").rglob("*")) == kept
-
-
 def test_a_moved_or_copied_clone_says_what_to_run(clone, call, python):
-    call("make", "build/bin/skewbench")
     copy = shutil.copytree(clone, clone.with_name("copy"), symlinks=True)
     assert "run 'make build'" in call(copy / "build/bin/skewbench", "--version", fails=True)
     moved = clone.rename(clone.with_name("moved"))
@@ -183,7 +134,6 @@ def test_a_moved_or_copied_clone_says_what_to_run(clone, call, python):
 
 @pytest.mark.skipif(not shutil.which("git"), reason="git is not installed")
 def test_a_program_of_other_sources_is_refused_and_names_no_commit(clone, call, python):
-    call("make", "build/bin/skewbench")
     for name in ("train", ".train.sources"):
         shutil.copy(BUILD / "bin" / name, clone / "build/bin")
     for words in ("init", "add bench", "-c user.name=a -c user.email=a@example.org commit -m first"):
@@ -199,37 +149,8 @@ def test_a_program_of_other_sources_is_refused_and_names_no_commit(clone, call, 
     write_file(clone / "bench/train/algorithms/another.cc", "")
     assert "run `make build` first" in call("build/bin/skewbench", "train", fails=True)
     assert recorded_revision("b.h5") == "unknown"
-    call("make", "build/stamps/compile", "MPICXX=mpicxx.other", "MARCH=nocona")
+    write_file(clone / "build/CMakeCache.txt", "MARCH:STRING=nocona\nMPICXX:STRING=mpicxx.other\n")
     assert "`make build MPICXX=mpicxx.other MARCH=nocona`" in call("build/bin/skewbench", "train", fails=True)
-
-
-@pytest.mark.parametrize("release, reason", [("11.8", "12.0 or later is needed"), ("12.4", "unsupported GNU version")])
-def test_an_unusable_nvcc_is_left_out_with_its_reason(call, tmp_path, release, reason):
-    script = (
-        f'#!/bin/sh\n[ $1 != --version ] || exec echo release {release}\necho "error: unsupported GNU version"; exit 1'
-    )
-    nvcc = str(write_file(tmp_path / "nvcc", script, executable=True))
-    assert ".cu.o" not in call("make", "-n", "programs", f"NVCC={nvcc}")
-    assert reason in call("tools/setup/find_cuda.sh", "build", "--report", NVCC=nvcc)
-
-
-def test_cudnn_is_found_as_a_module_and_left_out_if_too_old(clone, call, tmp_path):
-    (clone / "build").mkdir()  # keeps the result of the last probe
-    declarations = "#define CUDNN_MINOR 77\nint cudnnGetVersion();\n"
-    header = write_file(tmp_path / "include/cudnn.h", f"#define CUDNN_MAJOR 8\n{declarations}")
-    source = write_file(tmp_path / "lib/cudnn.cc", "int cudnnGetVersion() { return 0; }")
-    call("c++", "-shared", "-fPIC", source, "-o", tmp_path / "lib/libcudnn.so")
-    find = ["env", "NVCC=true", "tools/setup/find_cuda.sh", "build"]
-    paths = {"CPATH": header.parent, "LIBRARY_PATH": source.parent, "LD_LIBRARY_PATH": source.parent}
-    assert "cuDNN    8.77" in call(*find, "--report", **paths)
-
-    make = ["make", "-n", "programs", "NVCC=true", f"CUDNN_ROOT={tmp_path}"]
-    commands = call(*make)
-    assert f"-isystem {header.parent}" in commands and f"-rpath,{source.parent}" in commands and "-lcudnn" in commands
-    header.write_text(f"#define CUDNN_MAJOR 7\n{declarations}")
-    assert "left out: version 8 or later" in call(*find, "--report", CUDNN_ROOT=tmp_path)
-    commands = call(*make)
-    assert ".cu.o" in commands and "-lcudnn" not in commands
 
 
 def test_deps_keeps_a_sites_mpi_and_removes_a_failed_environment(call, tmp_path):
@@ -247,81 +168,22 @@ def test_deps_keeps_a_sites_mpi_and_removes_a_failed_environment(call, tmp_path)
     assert everything - with_cuda == {"gxx=12"}
 
 
-@pytest.fixture
-def cray(tmp_path):
-    """Returns the environment of a site with conda, without mpirun, and with a CC that claims to be clang."""
-    tools = tmp_path / "bin"
-    write_file(tools / "conda", '#!/bin/sh\necho "$@"; exit 1', executable=True)
-    for path in [path for folder in os.get_exec_path() for path in Path(folder).glob("*")]:
-        if not path.name.startswith(("mpirun", "mpiexec", "CC")) and not os.path.lexists(tools / path.name):
-            (tools / path.name).symlink_to(path)
-
-    def load(mpi="8.1", rejects="-show"):
-        header = write_file(tmp_path / mpi / "mpi.h", "inline void MPI_Finalize() {}")
-        answers = (
-            f"case $1 in --version) exec echo Cray clang ;; -dumpversion) exec echo 99 ;; {rejects}) exit 1 ;; esac"
-        )
-        write_file(tools / "CC", f'#!/bin/sh\n{answers}\nexec g++ -I{header.parent} "$@"', executable=True)
-        return {"PATH": str(tools), "MAMBA_EXE": str(tools / "conda")}
-
-    return load
+def test_setup_explains_how_to_proceed_without_root(call):
+    said = call("make", "run", "APT=no", "CMAKE_OPTIONS=-DCMAKE_DISABLE_FIND_PACKAGE_fmt=ON", fails=True)
+    assert re.search(r"(?s)Missing:\n  fmt 8 or later\n.*install.* libfmt-dev.*make deps", said)
 
 
-def test_a_crays_wrapper_compiles_everything_and_another_mpi_behind_it_is_noticed(clone, call, cray, monkeypatch):
-    for name in ("CXX", "MPICXX"):
-        monkeypatch.delenv(name, raising=False)
-    stamp = "build/stamps/compile"
-    call("make", stamp, **cray())
-    assert (clone / stamp).read_text().startswith("CC CC ")
-    call("make", "--question", stamp, **cray())
-    call("make", "--question", stamp, fails=True, **cray(mpi="9.0"))
-    assert " CXX='CC' MPICXX='CC' " in call("make", "-n", "missing", **cray()), "set-up must probe the same compiler"
-    assert "pass CXX=CC" in call("make", "build", "CXX=g++", fails=True, **cray())
+def test_an_active_conda_environment_does_not_replace_the_systems_libraries(clone, call, commands, tmp_path):
+    for name in ("bin/conda", "include/hdf5.h", "lib/libhdf5.so", "lib/cmake/fmt/fmt-config.cmake"):
+        write_file(tmp_path / "conda" / name, "")
+    write_file(tmp_path / "conda/lib/cmake/fmt/fmt-config-version.cmake", "set(PACKAGE_VERSION_COMPATIBLE ON)")
+    path, for_pkg_config = f"{tmp_path}/conda/bin:{os.environ['PATH']}", f"{tmp_path}/conda/lib/pkgconfig"
+    call("make", SMALL_TARGET, CONDA_PREFIX=f"{tmp_path}/conda", PATH=path, PKG_CONFIG_PATH=for_pkg_config)
+    assert f"{tmp_path}/conda" not in commands("train")
 
 
-def test_conda_never_replaces_an_mpi_without_mpirun_or_with_an_old_compiler(call, cray, tmp_path):
-    make = ["make", "deps", f"DEPS={tmp_path}/deps", "CXX=CC", "MPICXX=CC"]
-    requested = call(*make, fails=True, **cray())
-    assert "installing" in requested and "openmpi" not in requested
-    said = call(*make, fails=True, **cray(rejects="-std=c++20"))
-    assert "cannot build with" in said and "installing" not in said
-
-
-def test_setup_explains_how_to_proceed_without_root(call, compiler_without):
-    said = call("make", "run", "APT=no", f"CXX={compiler_without('fmt')}", fails=True, CONDA_PREFIX="/conda/base")
-    assert re.search(r"(?s)fmt: cannot find -lfmt.*/conda/base.*install.* libfmt-dev.*make deps", said)
-
-
-def test_setup_for_a_containers_image_makes_no_python_environment(clone, call):
-    call("tools/setup/install.sh", "build", "--system", APT="no", OPTIONAL="all_but_python", PIP_NO_INDEX="1")
-    assert not (clone / "build/venv").exists()
-
-
-def test_hdf5_is_found_beside_conda(clone, call):
-    if not os.path.exists("/usr/bin/pkg-config") or subprocess.run(["/usr/bin/pkg-config", "hdf5"], env={}).returncode:
-        pytest.skip("the system has no HDF5 that pkg-config knows")
-
-    def flags(**variables):
-        return call("tools/setup/hdf5_flags.sh", "--libs", PATH=os.defpath, PKG_CONFIG_PATH="", **variables)
-
-    (clone / "hdf5.pc").write_text("Name: hdf5\nDescription: HDF5\nVersion: 1\nLibs: -L/conda/lib -lhdf5\n")
-    assert flags(PKG_CONFIG_LIBDIR="/none") == flags()
-    assert flags(PKG_CONFIG_LIBDIR=".", CONDA_PREFIX="/conda") == flags()
-    assert "-Wl,-rpath,/conda/lib" in flags(PKG_CONFIG_LIBDIR=".")
-
-
-def test_a_silent_step_gets_a_heartbeat_and_keeps_its_output_and_exit_code(call):
-    step = "echo first; printf half; until grep -q working log; do sleep 0.1; done; echo way; exit 3"
-    lines = call("sh", "-c", f"tools/setup/heartbeat.sh sh -c '{step}' >log; echo $? >>log; cat log").splitlines()
-    assert re.fullmatch(r"  still working, \d+ s", lines[1])
-    assert [line for line in lines if "working" not in line] == ["first", "halfway", "3"]
-
-
-def test_a_logged_make_shows_one_line_and_its_errors(clone, call):
-    steps = "echo '  CXX      a.cc'; echo '  LINK     a'; echo 'a.cc:1: warning: unused' >&2; exit $0"
-    run = 'tools/setup/heartbeat.sh --log log sh -c "$0" "$1" 2>&1; echo $?'
-    for code, errors in (("0", []), ("3", ["a.cc:1: warning: unused"])):
-        progress, *rest = call("sh", "-c", run, steps, code).splitlines()
-        assert progress.startswith("compiling (log: log)")
-        assert rest == [*errors, code]
-        assert len((clone / "log").read_text().splitlines()) == 3
+@pytest.mark.full
+def test_an_old_cmake_is_replaced_without_root(clone, call, tmp_path):
+    write_file(tmp_path / "old/cmake", "#!/bin/sh\necho cmake version 3.22.1", executable=True)
+    assert "Building" in call("make", SMALL_TARGET, "APT=no", PATH=f"{tmp_path}/old:{os.environ['PATH']}")
+    assert f"CMAKE_COMMAND:INTERNAL={clone}/build/cmake/" in (clone / "build/CMakeCache.txt").read_text()

@@ -22,15 +22,8 @@ from tests.fixture import write_file
 
 CONDAS = ("micromamba", "mamba", "conda", os.environ.get("MAMBA_EXE", ""), os.environ.get("CONDA_EXE", ""))
 CASE = "--dataset synthetic:8x8x3,4,8,8 --model resnet20 --norm group --workers 2 --batch 2 --epochs 1 --eval-samples 8"
-# Little optimisation of the host code, and machine code for one GPU, shorten the builds.
-QUICK_BUILD = (
-    "FLAGS_compute=-Og $(PROCESSOR)",
-    "FLAGS_cold=-O0 $(PROCESSOR)",
-    "FLAGS_thin=-O0 $(PROCESSOR)",
-    "FLAGS_reference=-O0",
-    "PTX_LEVEL=-O0",
-    "ARCHITECTURES=-arch=sm_80",
-)
+# Little optimisation shortens the builds.
+QUICK_BUILD = "CMAKE_OPTIONS=" + " ".join(f"-DOPTIMIZE_{level}=-O0" for level in ("cold", "thin", "reference", "translated"))
 IMAGES = (
     "--dataset synthetic:12x12x3,4,96,8 --model lenet5 --workers 4 --batch 3 --lr 0.01 --epochs 3steps --trajectory"
 )
@@ -58,10 +51,10 @@ def build_programs(call, build, cuda, packages):
     if os.environ.get("CONDA") == "no":
         pytest.skip("CONDA=no forbids installing toolchains")
     make = ["make", f"BUILD={build}", f"DEPS={build}/deps", "CXX=g++", "MPICXX=mpicxx", "NVCC=nvcc", "WERROR="]
-    make += QUICK_BUILD
+    make.append(f"{QUICK_BUILD} -DOPTIMIZE_compute=-Og")
     call(*make, "deps", f"CUDA={cuda}", f"PACKAGES={packages}", cwd=ROOT, timeout=None)
     output = call(*make, "build", "APT=no", cwd=ROOT, timeout=None)
-    call(*make, "in-parallel", f"TARGETS={build}/cuda_on_cpu/bin/train", cwd=ROOT, timeout=None)
+    call(*make, f"{build}/cuda_on_cpu/bin/train", cwd=ROOT, timeout=None)
     return output
 
 
@@ -81,7 +74,7 @@ def test_oldest_toolchain(call, folder):
     build = Path(f"{BUILD}-oldest")
     packages = "gxx=11 openmpi=4 fmt=8 cudnn=8 python=3.9 hdf5=1.10.*=nompi* onednn=2.*=*omp*"
     output = build_programs(call, build, "12.0", packages)
-    assert re.search(r"(?s)fmt 8\..*\) 11\..*CUDA +12\.0.*cuDNN +8\..*NCCL +2\.", output), output
+    assert re.search(r"(?s)GNU 11\..*fmt 8\..*CUDA +12\.0.*cuDNN +8\..*NCCL +2\.", output), output
     check_training(call, build, folder)
 
 
@@ -101,9 +94,9 @@ def require_packages(*names):
 
 
 def build_drivers(call, build, *settings, **variables):
-    """Builds train and comm_bench without CUDA."""
-    targets = f"TARGETS={build}/bin/train {build}/bin/comm_bench"
-    call("make", f"BUILD={build}", "DEPS=", *settings, "in-parallel", targets, cwd=ROOT, timeout=None, **variables)
+    """Builds train and comm_bench without CUDA, and returns make's output."""
+    targets = [f"{build}/bin/train", f"{build}/bin/comm_bench"]
+    return call("make", f"BUILD={build}", "DEPS=", *settings, *targets, cwd=ROOT, timeout=None, **variables)
 
 
 def simulate_cray(call, site):
@@ -145,18 +138,17 @@ def cross_compile(call, build):
     compiler = root / "mpicxx"
     if not compiler.exists():
         unpack_arm_libraries(call, root)
-        shutil.copy(lib / "pkgconfig/hdf5-serial.pc", root / "hdf5.pc")
         flags = f"--sysroot={root} -isystem {lib}/openmpi/include -L{lib}/openmpi/lib"
         flags += f" -Wl,-rpath-link,{lib}:{root}/lib/aarch64-linux-gnu"
         write_file(compiler, f'#!/bin/sh\nexec aarch64-linux-gnu-g++ {flags} "$@" -lmpi\n', executable=True)
+    cross = f"-DCMAKE_SYSTEM_NAME=Linux -DCMAKE_SYSROOT={root} -DCMAKE_FIND_ROOT_PATH_MODE_PROGRAM=NEVER"
     settings = [
         f"CXX={compiler}",
         f"MPICXX={compiler}",
         "MARCH=armv8-a",
-        *QUICK_BUILD,
-        "FLAGS_compute=-O1 $(PROCESSOR)",
+        f"{QUICK_BUILD} -DOPTIMIZE_compute=-O1 {cross}",
     ]
-    build_drivers(call, build, *settings, PKG_CONFIG_PATH="", PKG_CONFIG_LIBDIR=root, PKG_CONFIG_SYSROOT_DIR=root)
+    build_drivers(call, build, *settings)
     return root
 
 
@@ -172,8 +164,7 @@ def test_a_cray_with_clang_builds_trains_benchmarks_and_submits(call, folder, mo
     require_packages("clang", "libomp-dev", "libmpich-dev", "pkg-config")
     build = Path(f"{BUILD}-cray")
     path = simulate_cray(call, build / "cray")
-    assert "MPI" not in call("make", f"BUILD={build}", "DEPS=", "missing", cwd=ROOT, PATH=path)
-    build_drivers(call, build, PATH=path)
+    assert re.search(r"Clang \S+\s+\S+/CC\s+MPI\s+\S+/CC\n", build_drivers(call, build, PATH=path))
 
     def skewbench(words, **variables):
         return call(sys.executable, "-m", "skewbench", *words.split(), PATH=path, SKEWBENCH_BUILD=build, **variables)

@@ -115,8 +115,7 @@ def test_a_wrong_command_is_noticed(usage_error, line, problem):
 
 @pytest.mark.git
 def test_the_make_targets_of_all_pages_exist(pages):
-    makefiles = "".join((ROOT / path).read_text() for path in repository.files(ROOT, ("Makefile", ".mk")))
-    targets = " ".join(re.findall(r"^([a-z][\w. -]*):", makefiles, re.MULTILINE)).split()
+    targets = " ".join(re.findall(r"^([a-z][\w. -]*):", (ROOT / "Makefile").read_text(), re.MULTILINE)).split()
     named = set()
     for path, text in pages.items():
         code = "".join(code_blocks(text)) + "\n".join(re.findall(r"`(make [^`\n]*)`", text))

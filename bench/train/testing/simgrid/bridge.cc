@@ -2,7 +2,7 @@
 //
 //   build/simgrid/train [--cfg=SETTING:VALUE...] PLATFORM.xml RANKS_PER_HOST OPTIONS... --exchange neighbours
 //
-// The linker sends the driver's MPI_X to __wrap_MPI_X. A function that is not defined here ends the run (simgrid.mk).
+// The linker sends the driver's MPI_X to __wrap_MPI_X. A function that is not defined here ends the run (wrap_mpi.sh).
 // analysis/record_simulation.py has the platform and the settings.
 #include <smpi/smpi.h>
 #include <unistd.h>
