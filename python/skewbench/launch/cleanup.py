@@ -99,7 +99,8 @@ def process_folder(*preferred: str) -> str:
     _, pipe = guard()
     base = temporary_base(*preferred)
     _remove_abandoned_folders(base)
-    folder = tempfile.mkdtemp(prefix="skewbench-", dir=base)
+    folder = f"{base}/skewbench-{uuid.uuid4().hex[:8]}"  # mkdtemp's names can have a _, which Markdown escapes
+    os.mkdir(folder, 0o700)
     _lock(folder)
     os.write(pipe, f"{folder}\n".encode())
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
