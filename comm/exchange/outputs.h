@@ -5,7 +5,7 @@
 //   for (worker : local) outputs.add_input(source(worker)), outputs.add(worker, destination(worker));
 //   outputs.place();
 //   ... write outputs[k], and finish the round ...
-//   outputs.require_disjoint(communicator);
+//   outputs.require_disjoint();
 //   outputs.commit();
 #pragma once
 
@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "base/addresses.h"
-#include "comm/exchange/mpi_support.h"
+#include "base/error.h"
 #include "kernels/device/memory.h"
 
 namespace skewbench::exchange {
@@ -49,18 +49,11 @@ class Outputs {
   /// Where to write the output of the k-th add().
   T* operator[](std::size_t k) { return needs_scratch_ ? scratch_[k].data() : destinations_[k]; }
 
-  /// Collective. Throws if two outputs overlap. Call it after the round, so that no rank is left waiting for a message.
-  /// Until one round has passed, all ranks throw together. Later rounds must not synchronise the ranks,
-  /// so only those with the overlap throw.
-  void require_disjoint(const Communicator& communicator) {
-    const auto require = [this] {
-      if (conflict_)
-        fail("an output of worker {} overlaps one of worker {}; each needs its own memory", conflict_->first,
-             conflict_->second);
-    };
-    if (has_passed_) return require();
-    agree(communicator, require);
-    has_passed_ = true;
+  /// Throws if two outputs of this rank overlap. Call it after the round, so that no rank waits for its messages.
+  void require_disjoint() const {
+    if (conflict_)
+      fail("an output of worker {} overlaps one of worker {}; each needs its own memory", conflict_->first,
+           conflict_->second);
   }
 
   /// Completes the destinations. No rank may still read the inputs.
@@ -98,7 +91,7 @@ class Outputs {
   std::vector<T*> destinations_;
   std::vector<Buffer<T>> scratch_;               // [output], allocated on demand
   std::optional<std::pair<int, int>> conflict_;  // two workers whose outputs overlap
-  bool needs_scratch_ = false, has_passed_ = false;
+  bool needs_scratch_ = false;
 };
 
 }  // namespace skewbench::exchange

@@ -384,7 +384,7 @@ void Gossip<T>::end() {
     for (int i = placement.first(); length_ > count_ && i < placement.last(); ++i)
       exchange_.memory().copy(output(v, i) + count_, vectors_[v].source(i) + count_,
                               (length_ - count_) * static_cast<int64_t>(sizeof(T)));
-  outputs_.require_disjoint(exchange_.communicator());
+  outputs_.require_disjoint();
   outputs_.commit();
   for (int k = 0; k < std::ssize(numbers); ++k) *number_(placement.first() + k) = numbers[k];
 }

@@ -186,7 +186,7 @@ void EncodedRelaySum<T>::finish_round(const std::vector<Result>& results) {
     sums.flush(/*tiles=*/ceil_div(lanes_.front().length, change_.size()));
   }
   exchange_.release();
-  outputs_.require_disjoint(exchange_.communicator());
+  outputs_.require_disjoint();
   outputs_.commit();
 }
 

@@ -169,7 +169,7 @@ void RelaySum<T>::end(const exchange::VectorOf<T>& destination, const exchange::
   exchange_.release();
   for (const Lane& lane : lanes_) exchange_.state().swap(lane.last_messages, lane.new_messages);
   ++rounds();
-  outputs_.require_disjoint(exchange_.communicator());
+  outputs_.require_disjoint();
   outputs_.commit();
 }
 
