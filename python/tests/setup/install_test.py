@@ -138,7 +138,9 @@ def test_another_project_links_the_installed_library_without_hdf5(call, folder):
     assert "comm/gossip/gossip.h" in public
     shutil.copy(ROOT / "comm/example/comm_example_main.cc", folder / "example.cc")
     write_file(folder / "headers.cc", "".join(f'#include "{name}"\n' for name in public))
-    shared = "add_library(shared SHARED example.cc headers.cc)\ntarget_link_libraries(shared skewbench::comm -Wl,-z,defs)"
+    shared = (
+        "add_library(shared SHARED example.cc headers.cc)\ntarget_link_libraries(shared skewbench::comm -Wl,-z,defs)"
+    )
     write_file(folder / "CMakeLists.txt", re.search(r"(?s)```cmake\n(.*?)```", page)[1] + shared)
     compiler = re.search(r"(?m)^CMAKE_CXX_COMPILER:\w+=(.*)", (BUILD / "CMakeCache.txt").read_text())
     call("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", CXX=compiler[1])

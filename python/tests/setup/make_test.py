@@ -93,7 +93,9 @@ def test_every_build_checks_the_sources_whatever_their_timestamps(clone, call):
     call("make", SMALL_TARGET)
     versions = [build()[1]]
     assert "python/skewbench/pytorch/serve.py" in versions[0]
-    assert not re.search(r"_test\.cc|paths\.py|bench/comm|emulator|version\.h\\", versions[0].replace("dnnl_version", ""))
+    assert not re.search(
+        r"_test\.cc|paths\.py|bench/comm|emulator|version\.h\\", versions[0].replace("dnnl_version", "")
+    )
     for name, comment in (("base/names.h", "//"), ("CMakeLists.txt", "#"), ("tools/cmake/flags.cmake", "#")):
         edit(name, comment)
         versions.append(build()[1])

@@ -23,7 +23,9 @@ from tests.fixture import write_file
 CONDAS = ("micromamba", "mamba", "conda", os.environ.get("MAMBA_EXE", ""), os.environ.get("CONDA_EXE", ""))
 CASE = "--dataset synthetic:8x8x3,4,8,8 --model resnet20 --norm group --workers 2 --batch 2 --epochs 1 --eval-samples 8"
 # Little optimisation shortens the builds.
-QUICK_BUILD = "CMAKE_OPTIONS=" + " ".join(f"-DOPTIMIZE_{level}=-O0" for level in ("cold", "thin", "reference", "translated"))
+QUICK_BUILD = "CMAKE_OPTIONS=" + " ".join(
+    f"-DOPTIMIZE_{level}=-O0" for level in ("cold", "thin", "reference", "translated")
+)
 IMAGES = (
     "--dataset synthetic:12x12x3,4,96,8 --model lenet5 --workers 4 --batch 3 --lr 0.01 --epochs 3steps --trajectory"
 )

@@ -54,8 +54,11 @@ def project(tmp_path_factory):
     write_file(source / "kernels/some_cuda_test.cc", "")
     write_file(source / "build/venv/bin/python", f'#!/bin/sh\nexec "{sys.executable}" "$@"', executable=True)
     build = describe_build(source / "build", source, with_cuda="OFF")
-    write_file(source / "CMakeLists.txt", "cmake_minimum_required(VERSION 3.25)\nproject(some CXX)\nfind_package(GTest)\n"
-        "add_executable(some_test base/some_test.cc)\ntarget_link_libraries(some_test GTest::gtest_main)")
+    write_file(
+        source / "CMakeLists.txt",
+        "cmake_minimum_required(VERSION 3.25)\nproject(some CXX)\nfind_package(GTest)\n"
+        "add_executable(some_test base/some_test.cc)\ntarget_link_libraries(some_test GTest::gtest_main)",
+    )
     write_file(source / "base/some_test.cc", CPP)
     found = re.findall(r"(?m)^(?:GTest_DIR|CMAKE_CXX_COMPILER):.*", (BUILD / "CMakeCache.txt").read_text())
     subprocess.run(["cmake", "-S", source, "-B", build / "tests/base", *(f"-D{line}" for line in found)], check=True)

@@ -70,8 +70,7 @@ def test_the_notebook_packs_its_log_even_if_a_step_fails(tmp_path, monkeypatch):
     """The real make and skewbench get the cells' commands, but only plan them."""
     scripts = {
         "nvidia-smi": "echo 7.5",
-        "make": f'{shutil.which("make")} -n -C "{ROOT}" "$@" >/dev/null && echo planned $1\n'
-        "[ $1 != test-gpu ]",
+        "make": f'{shutil.which("make")} -n -C "{ROOT}" "$@" >/dev/null && echo planned $1\n[ $1 != test-gpu ]',
         "upload/skewbench/build/bin/skewbench": f'SKEWBENCH_BUILD="{BUILD}/cuda_on_cpu" "{sys.executable}" '
         '-m skewbench "$@" --list',
     }
