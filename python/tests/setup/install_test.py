@@ -138,15 +138,13 @@ def test_another_project_links_the_installed_library_without_hdf5(call, folder):
     assert "comm/gossip/gossip.h" in public
     shutil.copy(ROOT / "comm/example/comm_example_main.cc", folder / "example.cc")
     write_file(folder / "headers.cc", "".join(f'#include "{name}"\n' for name in public))
-    shared = (
-        "add_library(shared SHARED example.cc headers.cc)\ntarget_link_libraries(shared skewbench::comm -Wl,-z,defs)"
-    )
+    shared = "add_library(shared SHARED example.cc headers.cc)\ntarget_link_libraries(shared skewbench::comm)"
     write_file(folder / "CMakeLists.txt", re.search(r"(?s)```cmake\n(.*?)```", page)[1] + shared)
-    compiler = re.search(r"(?m)^CMAKE_CXX_COMPILER:\w+=(.*)", (BUILD / "CMakeCache.txt").read_text())
+    compiler = re.search(r"C\+\+\t.*?, (.*)", (BUILD / "stamps/found").read_text())
     call("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", CXX=compiler[1])
     call("cmake", "--build", "build")
 
     example = folder / "build/example"
-    assert "hdf5" not in call("ldd", example, "build/libshared.so")
+    assert not re.search("hdf5|undefined symbol", call("ldd", "-r", example, "build/libshared.so"))
     output = call(*mpi_launcher.find_launcher(example).start([example], 2, bind=False), **launch.environment())
     assert "worker 1: gossip 0.500, RelaySum 0.500, QSGD 0.500" in output

@@ -79,7 +79,6 @@ def test_the_pytorch_of_a_cluster_module_is_kept(clone, call):
 
 def test_without_pytorch_there_is_no_interpreter_for_tasks(clone, call, python):
     next(clone.glob("build/venv/lib/*/site-packages/their_packages.pth")).unlink()
-    (clone / "build/bin").mkdir()
     (clone / "build/bin/python").touch()
     assert re.match(r"python: there is no PyTorch, and PIP=no", call("make", "python", fails=True))
     assert not (clone / "build/bin/python").exists()
