@@ -136,9 +136,9 @@ def test_another_project_links_the_installed_library_without_hdf5(call, folder):
     page = (ROOT / "docs/comm_cpp.md").read_text(encoding="utf-8")
     public = re.findall(r"(?m)^\| `([\w/]+\.h)`", page)
     assert "comm/gossip/gossip.h" in public
-    shutil.copy(ROOT / "comm/example/comm_example_main.cc", folder / "example.cc")
+    shutil.copy(ROOT / "comm/example/comm_example_main.cc", folder)
     write_file(folder / "headers.cc", "".join(f'#include "{name}"\n' for name in public))
-    shared = "add_library(shared SHARED example.cc headers.cc)\ntarget_link_libraries(shared skewbench::comm)"
+    shared = "add_library(shared SHARED comm_example_main.cc headers.cc)\ntarget_link_libraries(shared skewbench::comm)"
     write_file(folder / "CMakeLists.txt", re.search(r"(?s)```cmake\n(.*?)```", page)[1] + shared)
     compiler = re.search(r"C\+\+\t.*?, (.*)", (BUILD / "stamps/found").read_text())
     call("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={prefix}", CXX=compiler[1])
