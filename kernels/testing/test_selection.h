@@ -1,4 +1,4 @@
-// The tests of a library share one program, and each test file has a link of its own name to it (tools/cmake/tests.cmake).
+// The tests of a library share one program, and each file has a link of its own name to it (tools/cmake/tests.cmake).
 // Started through such a link, the program runs only the tests of that file.
 #pragma once
 

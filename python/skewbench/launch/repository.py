@@ -14,7 +14,7 @@ from skewbench import Error
 from skewbench.launch import launch
 from skewbench.paths import BUILD, IN_CLONE, ROOT
 
-# tools/cmake/record_sources.sh puts the output of sha256sum for all the driver's sources into the program, as one string.
+# tools/cmake/record_sources.sh puts the output of sha256sum for the driver's sources into the program, as one string.
 FIRST_SOURCE = b"  bench/train/train_main.cc\n"
 HASH_LENGTH = 64
 
