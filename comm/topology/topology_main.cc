@@ -66,7 +66,7 @@ void print_topology(const Topology& topology, const std::string& weights) {
     fmt::print("# gap of a whole period: {}\n", number(spectrum(topology).gap()));
 }
 
-/// Describes a topology with a single graph. What it lacks, or what is unresolved, is null.
+/// Describes a topology with a single graph. Missing or unresolved values are null.
 void print_json(const std::string& name, const PlanOptions& options, bool with_step) {
   const Topology topology = make_topology(name, options.workers, options.weights);
   REQUIRE(topology.graphs.size() == 1, "--json describes a single graph, but {} has {}", name, topology.graphs.size());
