@@ -28,6 +28,7 @@ UPRIGHT = {
     8: Image.Transpose.ROTATE_90,
 }
 Image.MAX_IMAGE_PIXELS = 1 << 27  # Pillow rejects images of over twice this size
+Image.core.set_blocks_max(4)  # keeps an image's memory for the next one, which saves its page faults
 
 
 def read_image(path: Path, scale: Range) -> tuple[Image.Image, list[str]]:
@@ -74,7 +75,8 @@ def _upright_rgb(file: ImageFile.ImageFile, scale: Range) -> tuple[Image.Image, 
     if pixels is not None:
         image = Image.fromarray(scale.to_8_bits(pixels))
         changes.append(f"scaled to 8 bits, with {scale.low} as black and {scale.high} as white")
-    image = image.convert("RGB")
+    if image.mode != "RGB":  # it would be copied
+        image = image.convert("RGB")
     if transposition is not None:
         image = image.transpose(transposition)
         changes.append("turned upright by their EXIF orientation")
