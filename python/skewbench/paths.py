@@ -40,6 +40,11 @@ def program(name: str) -> Path:
     raise Error(f"{path} is not built; {build_advice(BUILD)}")
 
 
+def sources_checksum() -> str:
+    """Returns the checksum of the clone's sources, which a build records beside each program."""
+    return subprocess.run([ROOT / "tools/setup/checksum_sources.sh"], stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
 @functools.cache  # once is enough, and an edit must not end a sweep that is under way
 def require_current(program: Path) -> None:
     """Raises Error if BUILD/bin/NAME was built from other sources than the clone has now."""
@@ -47,8 +52,7 @@ def require_current(program: Path) -> None:
     if not IN_CLONE or not program.exists() or not (build / "stamps").is_dir():
         return
     record = program.with_name(f".{program.name}.sources")
-    current = subprocess.run([ROOT / "tools/setup/checksum_sources.sh"], stdout=subprocess.PIPE).stdout
-    if not record.exists() or record.read_bytes() != current:
+    if not record.exists() or record.read_text().strip() != sources_checksum():
         raise Error(f"the sources have changed since {relative(program)} was built; {build_advice(build)} first")
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from skewbench import Error
 from skewbench.launch import launch
-from skewbench.paths import BUILD, IN_CLONE, ROOT
+from skewbench.paths import BUILD, IN_CLONE, ROOT, sources_checksum
 
 # tools/cmake/record_sources.sh puts the output of sha256sum for the driver's sources into the program, as one string.
 FIRST_SOURCE = b"  bench/train/train_main.cc\n"
@@ -41,6 +41,11 @@ def state() -> tuple[str, str]:
         changes = _git(ROOT, "status", "--porcelain", "--", ":/", ":(top,exclude)results/stored")
         return _git(ROOT, "rev-parse", "--verify", "HEAD"), "yes" if changes else "no"
     return "unknown", "unknown"
+
+
+def state_for_drivers() -> dict[str, str]:
+    """Returns the variable that spares a driver from asking git, as long as it is built from today's sources."""
+    return {"SKEWBENCH_REVISION": " ".join([sources_checksum(), *state()])} if IN_CLONE else {}
 
 
 def _sources(train: Path) -> dict[str, str]:

@@ -62,6 +62,7 @@ class Runner:
         self._began = 0.0
         self._last_line = 0.0
         self._driver_copy: Path | None = None
+        self._revision: dict[str, str] = {}
         self._is_silent = False
         self._listings: dict[Path, tuple[float, case_state.Folder]] = {}  # each with its time
 
@@ -100,6 +101,7 @@ class Runner:
         self._check_gpus(tasks)
         if self.settings.store and tasks and not self._driver_copy:
             self._driver_copy = copy_driver()
+        self._revision = repository.state_for_drivers() if tasks else {}
         cleanup.catch_signals(self._note_signal)
         self._note_checkpoints(tasks)
         self._waiting, self._outcomes, self._began = list(tasks), [], time.monotonic()
@@ -277,6 +279,8 @@ class Runner:
             if not self.settings.store:
                 task.file("cost").unlink(missing_ok=True)  # it would not count this attempt
             environment = launch.environment(task.case.on_device)
+            if not (task.case.names_build or task.case.runs_user_code):  # the Python sources may change at any time
+                environment |= self._revision
             attempt = Attempt(self._command(task, slot), task.log_file, environment, task.case.working_folder)
         except OSError as error:
             self._report(task, _without_run(task, "FAILED", f"{error.filename}: {error.strerror}"), seconds=0)

@@ -284,5 +284,19 @@ def test_stored_runs_do_not_make_the_tree_dirty(tmp_path, monkeypatch, changed, 
     assert repository.state()[1] == dirty, "Slurm jobs record this answer instead of the driver's"
 
 
+@pytest.mark.parametrize("sources, revision", [("same", REVISION), ("other", "unknown")])
+def test_a_driver_takes_the_revision_from_its_sweep_unless_it_was_built_again(tmp_path, monkeypatch, sources, revision):
+    train = repository.copy_build(paths.program("train"), tmp_path / "build")
+    write_file(train.with_name(".train.sources"), f"{sources}\n")
+    monkeypatch.setattr(repository, "sources_checksum", lambda: "same")
+    monkeypatch.setattr(repository, "state", lambda: (REVISION, "no"))
+    told = [f"{name}={value}" for name, value in repository.state_for_drivers().items()]
+    out = tmp_path / "run.h5"
+    code, output = capture(["env", *told, train, "--dataset", "quadratics", "--epochs", "1steps", "--out", out])
+    assert code == 0, output
+    with h5py.File(out) as result:
+        assert read_attributes(result["environment"])["git_revision"] == revision
+
+
 def test_cuda_headers_count_as_sources_of_the_driver():
     assert any(name.endswith(".cuh") for name in repository._sources(paths.program("train")))
