@@ -126,6 +126,8 @@ run_in_parallel() {
   read -d '' -ra cores < <(own_cores)
   IFS=, read -ra devices <<<"${CUDA_VISIBLE_DEVICES:-$(seq -s, 0 $((per_job * gpus - 1)))}"
   width=$((ranks * ${SLURM_CPUS_PER_TASK:-1})) children=()
+  share=$((gpus ? ${#cores[@]} * gpus / ${#devices[@]} : 0))  # of a whole node too, so that consecutive GPUs get one socket
+  ((share < width)) || width=$share
   ((width * per_job <= ${#cores[@]})) || width=$((${#cores[@]} / per_job))
   ((${#cores[@]} <= SLURM_CPUS_ON_NODE)) || width=0  # the site does not confine jobs, so any of these cores may be another job's
   # mpirun must start its ranks itself: a job step would wait for that of the first case. A step of srun must see all the job's cores.

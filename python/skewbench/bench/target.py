@@ -106,12 +106,12 @@ class Target:
             failure = self._run(step) or failure
         return failure
 
-    def _launch_line(self, step: Step) -> list[str]:
+    def _launch_line(self, step: Step, nodes: int | None = None) -> list[str]:
         command = [str(word) for word in step.command]
         if not step.ranks:
             return command
         if self.cluster:
-            return self.cluster.launch_prefix(Path(command[0]), step.ranks) + command
+            return self.cluster.launch_prefix(Path(command[0]), step.ranks, nodes=nodes) + command
         return mpi_launcher.find_launcher(command[0], starts_now=not self.dry_run).start(command, step.ranks)
 
     def _run(self, step: Step) -> int:
@@ -133,7 +133,7 @@ class Target:
         lines = []
         for step in steps:
             lines += [f"echo {shlex.quote(line)}" for line in step.heading.splitlines()]
-            lines.append(f"{shlex.join(self._launch_line(step))} || status=$?")
+            lines.append(f"{shlex.join(self._launch_line(step, nodes))} || status=$?")
         text = cluster.header(cluster.allocation(ranks, nodes), options) + cluster_file.oversubscription_comment(lines)
         text += cluster_file.script_text(["status=0", *lines, "exit $status"])
         if self.dry_run:

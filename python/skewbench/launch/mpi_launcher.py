@@ -26,6 +26,7 @@ _LAUNCHERS = {
     None: ("mpirun", "mpiexec"),
 }
 _SRUN_BINDINGS = {"core": "cores", "socket": "sockets"}
+_PLACEMENT = r"-bind-to|-map-by|-cpu-(set|list|bind)|-rankfile"  # options with which users place the ranks themselves
 
 
 def _kind(patterns: dict[str, str], text: str) -> str | None:
@@ -50,6 +51,17 @@ def _site_forbids_oversubscription(mpirun: str) -> bool:
     return any(re.match(r"[^#]*(:nooversubscribe|no_oversubscribe *= *(1|true))", line.lower()) for line in settings)
 
 
+@dataclass(frozen=True)
+class GpuBlocks:
+    """How a job shares a node's cores among ranks with GPUs. Local rank r takes GPU r.
+
+    Consecutive GPUs usually share a socket, so consecutive ranks must. Most launchers would alternate between sockets.
+    """
+
+    cores_per_rank: int
+    ranks_per_socket: int = 0  # 0 if unknown
+
+
 @dataclass
 class Launcher:
     """An MPI launcher command and its kind: OPENMPI, MPICH or SRUN."""
@@ -57,6 +69,7 @@ class Launcher:
     command: list[str]
     kind: str | None
     is_optional: bool = False  # nobody has asked for it, and it would start a single rank on this host
+    is_orte: bool = False  # the mpirun of Open MPI 4 or earlier
 
     def start(self, program: Sequence, ranks: int, bind: bool = True, threads: int = 1) -> list[str]:
         """Returns the command line for `program` (a list) on `ranks` ranks, each with `threads` cores.
@@ -77,21 +90,30 @@ class Launcher:
         overcommit = ["--overcommit"] if self.kind == SRUN else []
         return [*self.command, *self.options(cores() + 1, bind=False), *overcommit]
 
-    def job_prefix(self, ranks: int, binding: str, threads: int, shares_job: bool) -> list[str]:
+    def job_prefix(
+        self, ranks: int, binding: str, threads: int, shares_job: bool, blocks: GpuBlocks | None = None
+    ) -> list[str]:
         """Returns the words before a program in a job script. In a shared job, slurm_job.sh binds the ranks instead."""
         if self.is_skipped(ranks):
             return []
         if shares_job:
             binding, threads = "none", 1
+        if binding == "none" or self._states(f"{_PLACEMENT}|-rank-by|-distribution| -m"):
+            blocks = None
         if self.kind == SRUN:
             options = [f"--ntasks={ranks}"]
             if shares_job:  # without --overlap, the first step would hold all the job's memory and GPUs
                 options += [f"--ntasks-per-node={ranks}", "--overlap"]
             options += self._binding_options(binding, threads)
-            if threads > 1:
-                options.append(f"--cpus-per-task={threads}")
+            if blocks:
+                options.append("--distribution=block:block")
+            cpus = blocks.cores_per_rank if blocks and not self._states(" -c|--cpus-per-task") else threads
+            if cpus > 1:
+                options.append(f"--cpus-per-task={cpus}")
         else:  # allow more ranks than cores; the result records it
             options = ["-np", str(ranks), *self._binding_options(binding, threads, overload=True)]
+            if blocks and "--map-by" not in options:  # blocks of threads are consecutive already
+                options += self._block_mapping(ranks, blocks)
             options += self._oversubscribe()
         return [*self.command, *options]
 
@@ -110,10 +132,24 @@ class Launcher:
             options += ["--mca", "mpi_yield_when_idle", "1"]  # Open MPI sees neither taskset nor a quota, and spins
         return options
 
+    def _states(self, pattern: str) -> bool:
+        """Checks whether the user's own options match a pattern."""
+        return bool(re.search(pattern, "".join(f" {word}" for word in self.command[1:]).lower()))
+
+    def _block_mapping(self, ranks: int, blocks: GpuBlocks) -> list[str]:
+        """Returns the options with which mpirun puts consecutive ranks on one socket."""
+        if self.kind == MPICH:
+            return ["--map-by", f"core:{blocks.cores_per_rank}"]
+        if self.is_orte and blocks.ranks_per_socket:  # Open MPI 5.0 crashes unless the ranks fill every socket
+            return ["--map-by", f"ppr:{blocks.ranks_per_socket}:socket"]
+        if self.kind != OPENMPI or ranks <= 2:  # the first two GPUs usually share the first socket
+            return []
+        ranking = ["--rank-by", "core"] if self.is_orte else []  # Open MPI 5 does that by default, and rejects it
+        return ["--map-by", "socket", *ranking]
+
     def _binding_options(self, binding: str, threads: int, overload: bool = False) -> list[str]:
         """Returns this launcher's way to bind a rank to `threads` cores, a socket or none, unless the user has one."""
-        stated = " ".join(self.command[1:]).lower()
-        if re.search(r"-bind-to|-map-by|-cpu-(set|list|bind)|-rankfile", stated):
+        if self._states(_PLACEMENT):
             return []
         if self.kind == SRUN:
             return [f"--cpu-bind={_SRUN_BINDINGS.get(binding, binding)}"]
@@ -205,7 +241,8 @@ def job_launcher(program: Path, stated: list[str] | None, loads_modules: bool) -
                 command = found.command
     if Path(command[0]).name == SRUN:
         return Launcher(command, SRUN)
-    return Launcher(command, library, is_optional=not stated and not os.environ.get("MPIRUN"))
+    is_orte = "libopen-rte" in cached_output("ldd", str(program))
+    return Launcher(command, library, is_optional=not stated and not os.environ.get("MPIRUN"), is_orte=is_orte)
 
 
 def is_one_host() -> bool:

@@ -40,6 +40,13 @@ class Allocation:
     nodes: int
     ranks_per_node: int
     cases: int = 1
+    total_ranks: int = 0  # only if `ranks_per_node` on every node would leave none for the last
+
+    @property
+    def slots(self) -> str:
+        """Spreads `total_ranks` evenly, in Slurm's notation: 2(x2),1(x2)."""
+        fewest, fuller_nodes = divmod(self.total_ranks, self.nodes)
+        return f"{fewest + 1}(x{fuller_nodes}),{fewest}(x{self.nodes - fuller_nodes})"
 
 
 @dataclass
@@ -98,9 +105,12 @@ class Cluster:
         return "" if self.cases_per_node else self.sbatch_option(FIXED_AMOUNT)
 
     def allocation(self, ranks: int, nodes: int | None = None) -> Allocation:
-        """Spreads ranks evenly over `nodes` nodes, by default the fewest that hold them."""
+        """Spreads ranks evenly over `nodes` nodes, by default the fewest that hold them. Raises Error."""
         nodes = nodes or math.ceil(ranks / self.ranks_per_node)
-        return Allocation(nodes, math.ceil(ranks / nodes))
+        if nodes > ranks:
+            raise Error(f"{nodes} nodes need at least {nodes} ranks, not {ranks}")
+        per_node = math.ceil(ranks / nodes)
+        return Allocation(nodes, per_node, total_ranks=ranks if per_node * (nodes - 1) >= ranks else 0)
 
     def header(self, allocation: Allocation, options: list[str], without_modules: str = "exit") -> str:
         """Returns the start of a job script: the #SBATCH lines, with `options` first, the modules and the folder.
@@ -114,6 +124,8 @@ class Cluster:
         if self.account:
             options.append(f"--account={self.account}")
         options.append(f"--nodes={allocation.nodes} --ntasks-per-node={tasks} --time={self.time}")
+        if allocation.total_ranks:
+            options.append(f"--ntasks={allocation.total_ranks}")
         if self.threads_per_rank > 1:
             options.append(f"--cpus-per-task={self.threads_per_rank}")
         if self.gpus_per_rank:
@@ -128,6 +140,8 @@ class Cluster:
         lines += [f"#SBATCH {option}" for option in [*options, f"--chdir={work}", *self.sbatch]]
         if self.modules:
             lines.append(f"module load {shlex.join(self.modules)} || {without_modules}")
+        if allocation.total_ranks:
+            lines.append(f"export SLURM_TASKS_PER_NODE='{allocation.slots}'  # mpirun fills these slots in order")
         lines.append(f"cd {work} || exit")
         return script_text(lines)
 
@@ -140,9 +154,25 @@ class Cluster:
             raise Error("'launcher' must be a command, such as mpirun or srun, but is empty")
         return mpi_launcher.job_launcher(program, stated, loads_modules=bool(self.modules))
 
-    def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False) -> list[str]:
+    def launch_prefix(self, program: Path, ranks: int, shares_job: bool = False, nodes: int | None = None) -> list[str]:
         """Returns the launcher with its options, or nothing for a single rank that needs none."""
-        return self.find_launcher(program).job_prefix(ranks, self.binding, self.threads_per_rank, shares_job)
+        allocation, launcher = self.allocation(ranks, nodes), self.find_launcher(program)
+        blocks = self._gpu_blocks(allocation) if self.reserves_gpus and ranks > 1 else None
+        prefix = launcher.job_prefix(ranks, self.binding, self.threads_per_rank, shares_job, blocks)
+        if allocation.total_ranks and launcher.kind == mpi_launcher.SRUN:  # some sites pack a step onto few nodes
+            prefix.append(f"--nodes={allocation.nodes}")
+        return prefix
+
+    def _gpu_blocks(self, allocation: Allocation) -> mpi_launcher.GpuBlocks:
+        cores = self._sbatch_count("--cpus-per-task|-c") or self.threads_per_rank
+        # On several nodes, mpirun would fill every socket of the first, even beyond its slots.
+        per_socket = self._sbatch_count("--ntasks-per-socket") if allocation.nodes == 1 else 0
+        return mpi_launcher.GpuBlocks(cores, per_socket)
+
+    def _sbatch_count(self, names: str) -> int:
+        """Returns the last number that the `sbatch` list gives to one of these options, or 0."""
+        counts = re.findall(rf"(?<!\S)(?:{names})[= ]*[\"']?(\d+)", " ".join(self.sbatch))
+        return int(counts[-1]) if counts else 0
 
     def require(self, program: Path, dry_run: bool, needs_cuda: bool = False) -> None:
         """Raises Error if a program is not built, or lacks the CUDA that its job needs. A dry run only warns."""

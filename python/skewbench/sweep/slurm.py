@@ -172,7 +172,8 @@ def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
 def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], shares_job: bool, dry_run: bool) -> str:
     if case.launcher:
         cluster = dataclasses.replace(cluster, launcher=case.launcher)
-    prefix = list(map(shlex.quote, cluster.launch_prefix(case.train_for_launcher(dry_run), ranks, shares_job)))
+    launcher = cluster.launch_prefix(case.train_for_launcher(dry_run), ranks, shares_job, case.nodes)
+    prefix = list(map(shlex.quote, launcher))
     if shares_job:
         prefix.append("$confine")
     *program, out, result = command  # slurm_job.sh expects the result file last
@@ -356,6 +357,7 @@ def _print_summary(name: str, arrays: list[JobArray]) -> None:
         same_size = [array for array in arrays if array.allocation == size]
         cases = counted(sum(len(array.lines) for array in same_size), "case")
         jobs = counted(sum(array.jobs for array in same_size), "job")
-        ranks = counted(size.ranks_per_node * size.cases, "rank")
-        print(f"#   {cases} in {jobs} of {counted(size.nodes, 'node')} x {ranks}")
+        nodes, ranks = counted(size.nodes, "node"), counted(size.ranks_per_node * size.cases, "rank")
+        shape = f"{size.total_ranks} ranks on {nodes}" if size.total_ranks else f"{nodes} x {ranks}"
+        print(f"#   {cases} in {jobs} of {shape}")
     print("# Nothing was written or submitted.")

@@ -321,7 +321,8 @@ def test_reserved_gpus_run_one_case_each(site, request_gpus, jobs):
     assert "9 cases with device=cpu will leave" in submit(site, cluster, "--set", "device=cpu", "--dry-run")
 
 
-def test_cases_of_a_job_get_their_own_cores_and_gpus(work):
+@pytest.mark.parametrize("threads", [8, 1])  # with 1, the job has more cores than it asked for, as on a whole node
+def test_cases_of_a_job_get_their_own_cores_and_gpus(work, threads):
     # The node has 256 cores with two hardware threads each, numbered alternately by socket. The job has half of them.
     node = "".join(f"{cpu % 2},{cpu % 2},{cpu % 256},{cpu}\n" for cpu in range(512))
     tools = {
@@ -332,12 +333,12 @@ def test_cases_of_a_job_get_their_own_cores_and_gpus(work):
     for name, text in tools.items():
         write_file(work.bin / name, f"#!/bin/sh\n{text}\n", executable=True)
     work.write(f'[[grid]]\nskew = "fail"\nworkers = 2\nseed = {list(range(8))}\n')
-    submit(work, "ranks-per-node = 16\nthreads-per-rank = 8\ngpus-per-rank = 1\ngpus-per-case = 2\n")
+    submit(work, f"ranks-per-node = 16\nthreads-per-rank = {threads}\ngpus-per-rank = 1\ngpus-per-case = 2\n")
     job = {
         "SLURM_ARRAY_JOB_ID": "7",
         "SLURM_ARRAY_TASK_ID": "1",
         "SLURM_CPUS_ON_NODE": "128",
-        "SLURM_CPUS_PER_TASK": "8",
+        "SLURM_CPUS_PER_TASK": str(threads),
         "CUDA_VISIBLE_DEVICES": ",".join(map(str, range(4, 20))),
     }
     for restarts in ("", "1"):  # a requeued job leaves out the cases that failed
@@ -417,13 +418,14 @@ def test_each_kind_of_job_has_its_script_and_its_mpi_setting(work):
             with_original_build = re.sub(r"\S*/slurm/(\S+)-\w{8}/", r"\1/", line)
             jobs[name] = f"{nodes}x{ranks} " + re.split(" --(device|variant|workers)", with_original_build)[0]
     tcp = "--bind-to core env UCX_TLS=tcp,self build-v3/bin/train"
+    blocks = "--cpu-bind=cores --distribution=block:block"
     assert jobs == {
         "n16-ranks1-tcp": f"1x1 mpirun -np 1 {tcp}",
         "n16-ranks8-tcp": f"1x8 mpirun -np 8 {tcp}",
         "n16-ranks2-tcp": f"1x2 mpirun -np 2 {tcp}",
         "n16-ranks16-tcp": f"2x8 mpirun -np 16 {tcp}",
-        "n16-nodes1-other": "1x8 srun --mpi=pmi2 --ntasks=8 --cpu-bind=cores build-mpich/bin/train",
-        "n16-nodes2-other": "2x8 srun --mpi=pmi2 --ntasks=16 --cpu-bind=cores build-mpich/bin/train",
+        "n16-nodes1-other": f"1x8 srun --mpi=pmi2 --ntasks=8 {blocks} build-mpich/bin/train",
+        "n16-nodes2-other": f"2x8 srun --mpi=pmi2 --ntasks=16 {blocks} build-mpich/bin/train",
         "n4": "1x4 mpirun -np 4 --bind-to core build-v3/bin/train",
         "n32": "2x8 mpirun -np 16 --bind-to core build-v3/bin/train",
     }
