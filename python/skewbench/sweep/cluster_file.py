@@ -15,14 +15,18 @@ from skewbench.launch.progress import note, say
 from skewbench.limits import MAX_RANKS
 from skewbench.names import unknown
 from skewbench.paths import BUILD, IN_CLONE, WORK, build_advice, find, lacks_cuda, relative
-from skewbench.sweep import case_state, sweep_cases
+from skewbench.sweep import case_state, gres, sweep_cases
 from skewbench.sweep.case import Case
 from skewbench.toml_file import read_toml, reject_control_characters, with_lower_keys
 
-TYPE_NAMES = {str: "a string", int: "a non-negative integer", list: "a list of strings"}
+TYPE_NAMES = {str: "a string", int: "a non-negative integer", list: "a list of strings", dict: "a table"}
 # Options of sbatch that do not grow with the number of ranks, so they are enough for only one case.
-FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gres|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
+FIXED_AMOUNT = re.compile(r"(?<!\S)(--(mem|gpus|gpus-per-\w+|nodes|ntasks|ntasks-per-node)[= ]|-[GNn] ?)[^0\s]\S*")
 COUNTS = ("nodes", "ranks-per-node", "threads-per-rank", "gpus-per-rank", "gpus-per-case", "cases-per-node")
+# Variables of bash, of Slurm and of the job script, whose own names are in lower case.
+RESERVED_VARIABLE = re.compile(
+    r"[a-z_]+(?<!_proxy)|SLURM_(JOB|ARRAY|CPUS|RESTART)_\w+|BASH\w*|IFS|PS4|S?RANDOM|SECONDS|OPTIND|HISTCMD|E?UID|PPID"
+)
 MAX_WARNING_SECONDS = 65535  # the limit of sbatch's --signal
 # Slurm may send the warning 60 s early, and a run must start up. A job that is warned before that is requeued forever.
 MIN_SECONDS_BEFORE_WARNING = 120
@@ -62,8 +66,10 @@ class Cluster:
     threads_per_rank: int = 1
     gpus_per_rank: int = 0
     gpus_per_case: int = 1
+    gpu_type: str = ""
     binding: str = "core"
     modules: list = field(default_factory=list)
+    environment: dict = field(default_factory=dict)
     launcher: str = "auto"
     at_once: int = 0
     march: str = ""
@@ -89,6 +95,11 @@ class Cluster:
         """Whether its jobs get GPUs, by `gpus-per-rank` or by the `sbatch` list."""
         return bool(self.gpus_per_rank or self.sbatch_option(sweep_cases.GPU_REQUEST))
 
+    @property
+    def request(self) -> gres.Request:
+        """The `sbatch` list, split into generic resources and other options."""
+        return gres.read_request(self.sbatch)
+
     def default_ranks(self, case: Case) -> int:
         """Returns the ranks for a case with enough workers, unless its sweep states them."""
         if case.on_device and not case.nodes:
@@ -102,7 +113,18 @@ class Cluster:
 
     def fixed_amount(self) -> str:
         """Returns the sbatch option that limits a job to one case. With `cases-per-node`, it is meant for all cases."""
-        return "" if self.cases_per_node else self.sbatch_option(FIXED_AMOUNT)
+        if self.cases_per_node:
+            return ""
+        request = self.request
+        if request.has_other_resources or (request.gpus and not self.gpus_per_rank):
+            return f"--gres={','.join(request.resources)}"
+        return self.sbatch_option(FIXED_AMOUNT)
+
+    def cases_per_listed_gpus(self, allocation: Allocation) -> int:
+        """Returns how many cases fit the GPUs of a --gres in the `sbatch` list, or 0 if that sets no limit."""
+        if not (self.request.gpus and self.gpus_per_rank):
+            return 0
+        return max(1, self.request.gpus // (allocation.ranks_per_node * self.gpus_per_rank))
 
     def allocation(self, ranks: int, nodes: int | None = None) -> Allocation:
         """Spreads ranks evenly over `nodes` nodes, by default the fewest that hold them. Raises Error."""
@@ -113,7 +135,7 @@ class Cluster:
         return Allocation(nodes, per_node, total_ranks=ranks if per_node * (nodes - 1) >= ranks else 0)
 
     def header(self, allocation: Allocation, options: list[str], without_modules: str = "exit") -> str:
-        """Returns the start of a job script: the #SBATCH lines, with `options` first, the modules and the folder.
+        """Returns the start of a job script: #SBATCH lines, with `options` first, modules, variables and folder.
 
         The script runs the command `without_modules` if they cannot be loaded.
         """
@@ -128,8 +150,7 @@ class Cluster:
             options.append(f"--ntasks={allocation.total_ranks}")
         if self.threads_per_rank > 1:
             options.append(f"--cpus-per-task={self.threads_per_rank}")
-        if self.gpus_per_rank:
-            options.append(f"--gres=gpu:{tasks * self.gpus_per_rank}")
+        options += self.request.options(tasks * self.gpus_per_rank, self.gpu_type)
         if not self.sbatch_option("--hint|-per-core|--extra-node-info"):
             options.append("--threads-per-core=1")  # Slurm would count hardware threads, and put two ranks on a core
         if self.gb_per_case:
@@ -137,11 +158,12 @@ class Cluster:
 
         work = shlex.quote(str(WORK))
         lines = ["#!/bin/bash -l" if self.modules else "#!/bin/bash"]
-        lines += [f"#SBATCH {option}" for option in [*options, f"--chdir={work}", *self.sbatch]]
+        lines += [f"#SBATCH {option}" for option in [*options, f"--chdir={work}", *self.request.other_options]]
         if self.modules:
             lines.append(f"module load {shlex.join(self.modules)} || {without_modules}")
         if allocation.total_ranks:
             lines.append(f"export SLURM_TASKS_PER_NODE='{allocation.slots}'  # mpirun fills these slots in order")
+        lines += [f"export {name}={shlex.quote(str(value))}" for name, value in self.environment.items()]
         lines.append(f"cd {work} || exit")
         return script_text(lines)
 
@@ -224,10 +246,12 @@ def read_cluster(path: str | Path) -> Cluster:
         if name in COUNTS and value > MAX_RANKS:
             raise Error(f"{path}: '{name}' must be at most {MAX_RANKS:,}, not {value:,}")
     cluster = Cluster(**{name.replace("-", "_"): value for name, value in table.items()})
+    _check_environment(cluster.environment, path, list(kinds))
     if not cluster.time:
         raise Error(f"{path} needs 'time', how long a case may take, as in time = \"04:00:00\"")
     for text in (cluster.time, cluster.partition, cluster.account, *cluster.sbatch):
         _words(text, f"{path}: an option of sbatch", comments=True)
+    _check_gpu_type(cluster, path)
     if "/" in cluster.march:
         raise Error(f"{path}: 'march' must name a processor, such as znver3, not '{cluster.march}'")
     needed, available = cluster.gb_per_case, cluster.gb_per_node
@@ -237,6 +261,30 @@ def read_cluster(path: str | Path) -> Cluster:
     if needed and memory_option:
         raise Error(f"{path}: 'gb-per-case' and {memory_option} both set a job's memory; remove one")
     return cluster
+
+
+def _check_gpu_type(cluster: Cluster, path: Path) -> None:
+    if not cluster.gpu_type:
+        return
+    if not gres.GPU_TYPE.fullmatch(cluster.gpu_type):
+        raise Error(f"{path}: 'gpu-type' must be one name of `sinfo -o %G`, such as h100, not '{cluster.gpu_type}'")
+    if cluster.request.gpu_option:
+        raise Error(f"{path}: 'gpu-type' and {cluster.request.gpu_option} both request GPUs; remove one")
+    if not cluster.gpus_per_rank:
+        raise Error(f"{path}: 'gpu-type' needs 'gpus-per-rank', as in gpus-per-rank = 1")
+
+
+def _check_environment(environment: dict, path: Path, keys: list[str]) -> None:
+    for name, value in environment.items():
+        where = f"{path} [environment]: '{name}'"
+        if name in keys:
+            raise Error(f"{where} is a key of the cluster file, so it must come before that table")
+        if not re.fullmatch(r"[A-Za-z_]\w*", name, re.ASCII):
+            raise Error(f"{where} is not the name of an environment variable")
+        if RESERVED_VARIABLE.fullmatch(name):
+            raise Error(f"{where} is reserved for bash, Slurm or the job script, which uses names in lower case")
+        if type(value) not in (str, int):
+            raise Error(f"{where} must be a string or an integer, not {value!r}")
 
 
 def check_warning(cluster: Cluster, path: str | Path) -> None:

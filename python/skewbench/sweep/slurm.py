@@ -166,7 +166,8 @@ def _capacity(case: Case, cluster: Cluster, allocation: Allocation) -> int:
         return 1
     by_cores = cluster.ranks_per_node // allocation.ranks_per_node
     by_memory = cluster.gb_per_node // (cluster.gb_per_case or 1)
-    return min(limit for limit in (by_cores, by_memory, cluster.cases_per_node, cluster.at_once) if limit)
+    by_gpus = cluster.cases_per_listed_gpus(allocation)
+    return min(limit for limit in (by_cores, by_memory, by_gpus, cluster.cases_per_node, cluster.at_once) if limit)
 
 
 def _launch_line(case: Case, cluster: Cluster, ranks: int, command: list[str], shares_job: bool, dry_run: bool) -> str:

@@ -89,3 +89,51 @@ def test_no_reserved_node_stays_empty(cluster):
     assert "SLURM_TASKS_PER_NODE" not in header(wide, 7, nodes=4)
     with pytest.raises(Error, match="4 nodes need at least 4 ranks, not 3"):
         wide.allocation(3, 4)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("", "gpu:3"),
+        ('gpu-type = "1g.10gb"', "gpu:1g.10gb:3"),
+        ('sbatch = ["--gres=gpu:h100:4"]', "gpu:h100:4"),
+        ('sbatch = ["--gres gpu:2", "--gres=\'gpu:h100:4\' --gres-flags=enforce-binding"]', "gpu:h100:4"),
+        ('gpu-type = "h100"\nsbatch = ["--gres=tmp:9G", "--gres=nic:1  # --gres=gpu:1"]', "gpu:h100:3,tmp:9G,nic:1"),
+        ('sbatch = ["--gres=none"]', "gpu:3"),
+        ('sbatch = ["--gpus-per-node=4", "--gres=gpumem:20g"]', "gpumem:20g"),
+    ],
+)
+def test_a_job_has_one_gres(cluster, text, expected):
+    script = header(cluster(FOUR_GPUS + text), 3)
+    assert re.findall(r"--gres[= ](\S+)", script) == [expected]
+    for other in re.findall(r"--gres-flags=[\w-]+|--gpus-per-node=4", text):
+        assert f"#SBATCH {other}\n" in script
+
+
+def test_variables_reach_the_job_as_text(cluster, tmp_path):
+    text = f"$(touch {tmp_path}/ran) `id` $HOME; it's \\ #SBATCH *"
+    variables = f"[environment]\nNCCL_IB_HCA = '''{text}'''\nOMPI_MCA_btl = ''\nno_proxy = 1"
+    script = header(cluster(variables), 1) + "printenv NCCL_IB_HCA OMPI_MCA_btl no_proxy"
+    assert subprocess.check_output(["bash", "-c", script], text=True, timeout=TIMEOUT) == f"{text}\n\n1\n"
+    assert os.listdir(tmp_path) == ["cluster.toml"]
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('gpu-type = "h100"', "'gpu-type' needs 'gpus-per-rank'"),
+        (FOUR_GPUS + 'gpu-type = "h100 --exclusive"', "'gpu-type' must be one name"),
+        (FOUR_GPUS + 'gpu-type = "gpu:h100:4"', "'gpu-type' must be one name"),
+        (FOUR_GPUS + 'gpu-type = "h100"\nsbatch = ["--gres=gpu:4"]', "'gpu-type' and --gres=gpu:4 both request"),
+        ('environment = ["A=b"]', "'environment' must be a table"),
+        ('[environment]\n"A;id" = "b"', "'A;id' is not the name of an environment variable"),
+        ('[environment]\nA = "b\\nid"', "contains a control character"),
+        ("[environment]\nA = true", "'A' must be a string or an integer"),
+        ('[environment]\nstatus = "0"', "'status' is reserved"),
+        ('[environment]\nSLURM_CPUS_PER_TASK = "a[$(id)]"', "'SLURM_CPUS_PER_TASK' is reserved"),
+        ("[environment]\ngpus-per-rank = 1", "'gpus-per-rank' is a key of the cluster file, so it must come before"),
+    ],
+)
+def test_a_bad_gpu_type_or_variable_is_refused_by_name(cluster, text, message):
+    with pytest.raises(Error, match=message):
+        cluster(text)

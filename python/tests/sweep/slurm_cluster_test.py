@@ -240,20 +240,21 @@ def test_cases_of_one_job_end_fail_and_stop_independently(folder):
     assert sorted(work.starts()) == ["fail", "fail", "hang", "hang", "iid"]
 
 
-def test_every_reserved_node_gets_a_rank(folder):
+def test_every_reserved_node_gets_a_rank_and_the_variables(folder):
     work = Workspace(folder)
     work.write('[[grid]]\nskew = "iid"\nranks = 4\nnodes = 3\n')
     driver = work.bin / "train"
     start, rest = driver.read_text().split("\n", 1)
-    driver.write_text(f'{start}\n[ -z "$SLURMD_NODENAME" ] || exec echo "rank on $SLURMD_NODENAME"\n{rest}')
+    driver.write_text(f'{start}\n[ -z "$SLURMD_NODENAME" ] || exec echo "$NCCL_DEBUG on $SLURMD_NODENAME"\n{rest}')
     mpirun = shlex.join(mpi_launcher.find_launcher(TRAIN).command)
     settings = f'time = "10:00"\nranks-per-node = 4\nlauncher = "{mpirun}"\nbinding = "none"\nsbatch = ["--exclusive"]'
+    settings += '\n[environment]\nNCCL_DEBUG = "WARN"'
     with LocalSlurm(folder, nodes=3, cpus=4) as cluster:
         work.environment |= cluster.environment.items() - os.environ.items()
         work.sweep("submit", "--cluster", str(write_file(folder / "cluster.toml", settings)))
         cluster.wait("an empty queue", lambda: not queue(cluster))
     (log,) = work.results.glob("*.log")
-    assert sorted(re.findall(r"rank on (\w+)", log.read_text())) == ["n1", "n1", "n2", "n3"], log.read_text()
+    assert sorted(re.findall(r"WARN on (\w+)", log.read_text())) == ["n1", "n1", "n2", "n3"], log.read_text()
 
 
 def test_one_job_times_gossip_on_one_and_two_nodes_and_leaves_the_drawing_to_the_user(folder):

@@ -311,7 +311,14 @@ def test_a_job_takes_as_many_cases_as_fit(work, stated, cluster, jobs, wanted):
     assert wanted in output
 
 
-@pytest.mark.parametrize("request_gpus, jobs", [("gpus-per-rank = 1", 3), ('sbatch = ["--gres=gpu:a100:1"]', 9)])
+@pytest.mark.parametrize(
+    "request_gpus, jobs",
+    [
+        ("gpus-per-rank = 1", 3),
+        ('sbatch = ["--gres=gpu:a100:1"]', 9),
+        ('gpus-per-rank = 1\nsbatch = ["--gres=gpu:a100:2"]', 5),
+    ],
+)
 def test_reserved_gpus_run_one_case_each(site, request_gpus, jobs):
     cluster = f"nodes = 2\nranks-per-node = 4\n{request_gpus}"
     submit(site, cluster)
