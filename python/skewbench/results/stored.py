@@ -14,6 +14,7 @@ import io
 import json
 import os
 import shlex
+import sys
 from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
@@ -33,7 +34,6 @@ FOLDER = paths.WORK / "results/stored"  # add() writes here
 SHIPPED = paths.ROOT / "results/stored"  # the suite's own runs; in a clone, the same folder
 
 COMM_TRACES = ".timetables.jsonl"  # beside the CSV of runs that have them
-LOCK = "writers.lock"  # beside the CSVs
 # {column: its key in Run.environment}
 ENVIRONMENT = {"revision": "git_revision"} | {
     key: key for key in ("build", "instruction_set", "cpu", "compiler", "mpi", "onednn", "hdf5")
@@ -240,13 +240,13 @@ class Writer:
     def add(self, run: Run, core_seconds: float | None = None) -> None:
         """Stores a complete run, unless this very run is stored already. Another run of its case becomes a repeat.
 
-        Writers hold a lock. A full disk leaves the file as it was.
+        Writers hold a lock. A full disk leaves the file as it was, and the torn row of a killed writer is removed.
         `core_seconds` defaults to the run's wall time, times its ranks and threads.
         """
         line = io.StringIO()
         csv.DictWriter(line, COLUMNS, lineterminator="\n").writerow(to_row(run, core_seconds))
         self._path.parent.mkdir(parents=True, exist_ok=True)
-        with liveness.exclusive_lock(self._path.with_name(LOCK)):
+        with liveness.exclusive_lock(self._path.with_name("writers.lock")):
             self._read_new_rows()
             if (run.name, run.started) in self._known:
                 return
@@ -267,12 +267,16 @@ class Writer:
         if not added.startswith(self._last_line):
             self._known, self._last_line, self._last_line_offset = set(), b"", 0
             return self._read_new_rows()
+        torn = _torn_row(self._path, added)
+        added = added.removesuffix(torn)
         content = HEADER.encode() + added[len(self._last_line) :] if self._last_line else added
         try:
             self._known.update((run.name, run.started) for run in _parse(self._path, content))
         except Error:
             _parse(self._path, self._path.read_bytes())  # raises it with the number of the line in the file
             raise
+        if torn:
+            os.truncate(self._path, self._last_line_offset + len(added))
         start = added.rfind(b"\n", 0, -1) + 1
         self._last_line, self._last_line_offset = added[start:], self._last_line_offset + start
 
@@ -355,15 +359,28 @@ def notes(shown: Iterable[Outcome]) -> list[str]:
 
 def read(path: Path) -> list[StoredRun]:
     """Returns the runs of one CSV in their order. Callers share them, and must not change them. Raises Error."""
-    path = Path(path)
-    content = path.read_bytes()
-    if not content.endswith(b"\n") and path.with_name(LOCK).exists():  # a writer may be appending a row
-        with contextlib.suppress(OSError), liveness.exclusive_lock(path.with_name(LOCK)):
-            content = path.read_bytes()
-    return list(_parse(path, content))
+    return list(_parse_whole_rows(Path(path), Path(path).read_bytes()))
 
 
 @functools.lru_cache(maxsize=64)
+def _parse_whole_rows(path: Path, content: bytes) -> list[StoredRun]:
+    torn = _torn_row(path, content)
+    found = _parse(path, content.removesuffix(torn))
+    if torn:
+        print(f"note: the last row of {paths.relative(path)} is incomplete, and is left out", file=sys.stderr)
+    return found
+
+
+def _torn_row(path: Path, content: bytes) -> bytes:
+    """Returns the start of a row that ends the content, or b"". Its writer is still at work, or was killed."""
+    _, newline, last = content.rpartition(b"\n")
+    try:
+        _parse(path, HEADER.encode() + last)
+    except Error:
+        return last if newline else b""
+    return b""
+
+
 def _parse(path: Path, content: bytes) -> list[StoredRun]:
     csv.field_size_limit(max(csv.field_size_limit(), len(content)))  # a curve or a histogram may exceed the default
     reader = csv.reader(io.StringIO(content.decode("utf-8-sig", "replace"), newline=""), strict=True)

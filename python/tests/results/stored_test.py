@@ -357,6 +357,24 @@ def test_a_writer_sees_the_rows_of_others_and_edits(make_run):
     writer.add(second)
     assert [run.started for run in stored.runs("s")] == ["b", "a"]
     with open(path, "a") as file:
-        file.write(row[:50])
+        file.write(row[:50] + "\n")
     with pytest.raises(Error, match="line 4 of .*s.csv is damaged"):
         writer.add(third)
+
+
+def test_the_torn_row_of_a_killed_writer_is_left_out_and_replaced(make_run, capsys):
+    run = make_run([[0.1] * 16], {"workers": 16})
+    first, second = (dataclasses.replace(run, started=name) for name in "ab")
+    path = stored.FOLDER / "s.csv"
+    survivor = stored.Writer("s")
+    survivor.add(first)
+    survivor.add(first)
+    size = path.stat().st_size
+    stored.add("s", second)
+    whole = path.read_bytes()
+    for end, writer in ((size + 1, survivor), (size + 200, stored.Writer("s")), (len(whole) - 2, stored.Writer("s"))):
+        path.write_bytes(whole[:end])
+        assert [run.started for run in stored.runs("s") + stored.runs("s")] == ["a", "a"]
+        assert capsys.readouterr().err.count("s.csv is incomplete") == 1
+        writer.add(second)
+        assert path.read_bytes() == whole
