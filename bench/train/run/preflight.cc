@@ -133,7 +133,7 @@ std::string time_rounds(const Settings& settings, const exchange::Exchange& trai
   };
   run_periods(1);    // sets up the connections
   int64_t wire = 0;  // bytes per period
-  for (const auto& [edge, bytes] : meter.ledger.edges()) wire += bytes.wire;
+  for (const auto& [range, bytes] : meter.ledger.ranges()) wire += range.count * bytes.wire;
   MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, &wire, 1, MPI_INT64_T, MPI_SUM, communicator.handle()));
   if (wire == 0) return topology.name + ": no message leaves its rank";
   run_periods(1);

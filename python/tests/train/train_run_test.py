@@ -436,6 +436,19 @@ class Preflight(RunTest):
         for name in ("wire_bytes", "edge_bytes"):
             self.assertEqual(arrays[name].tolist(), want[name].tolist())
 
+    def test_it_needs_no_memory_for_each_edge(self):
+        many = {"dataset": "synthetic:2x2x1,2,1000,8", "model": "logistic", "workers": "1000", "batch": "1"}
+        options = words({**many, "topology": "complete", "epochs": "1steps"})
+
+        def peak_bytes(name, *more):
+            command = [TRAIN, *options, *more, "--out", self.folder / name]
+            with subprocess.Popen(command, env=launch.environment()) as process:
+                _, status, usage = os.wait4(process.pid, 0)
+            self.assertEqual(status, 0)
+            return 1024 * usage.ru_maxrss
+
+        self.assertLess(peak_bytes("checked.h5", "--preflight") - peak_bytes("unchecked.h5"), 20 * 1000**2)
+
 
 class Unsaved(RunTest):
     LONG = {**SMALL, "eval-every": "0.25", "epochs": "100000", "eval-samples": "8"}
