@@ -12,6 +12,23 @@ namespace skewbench::train {
 
 namespace {
 
+constexpr float kRounding = 0x1p-18f;  // the relative error that a long sum in another order may have
+
+double distance(const AlignedVector<float>& a, const AlignedVector<float>& b) {
+  double squares = 0;
+  for (std::size_t i = 0; i < a.size(); ++i) squares += std::pow(static_cast<double>(a[i]) - b[i], 2);
+  return std::sqrt(squares);
+}
+
+/// Returns how far the reference's `gradient` moves if the parameters are rounded differently.
+double sensitivity(Task<float>& reference, AlignedVector<float> x, const Batch& batch,
+                   const AlignedVector<float>& gradient) {
+  for (std::size_t i = 0; i < x.size(); ++i) x[i] *= i % 2 == 0 ? 1 + kRounding : 1 - kRounding;
+  AlignedVector<float> nearby(x.size());
+  reference.loss_and_gradient(x.data(), batch, nearby.data());
+  return distance(nearby, gradient);
+}
+
 bool gradients_match(Task<float>& task, Task<float>& reference, const float* parameters, const Batch& batch,
                      double tolerance) {
   AlignedVector<float> got(static_cast<std::size_t>(task.layout().size())), want(got.size()), x(got.size());
@@ -25,15 +42,11 @@ bool gradients_match(Task<float>& task, Task<float>& reference, const float* par
   memory.download(got.data(), gradient.data(), bytes);
   memory.download(x.data(), parameters, bytes);
   const double wanted_loss = reference.loss_and_gradient(x.data(), batch, want.data());
-  double error = 0, length = 0;
-  for (std::size_t i = 0; i < got.size(); ++i) {
-    error += std::pow(static_cast<double>(got[i]) - want[i], 2);
-    length += std::pow(static_cast<double>(want[i]), 2);
-  }
+  const double error = distance(got, want), length = distance(want, AlignedVector<float>(want.size()));
   // Infinity would pass any relative tolerance.
   const bool is_finite = std::isfinite(wanted_loss) && std::isfinite(length);
   return is_finite && length > 0 && std::fabs(loss - wanted_loss) <= tolerance / 10 * std::fabs(wanted_loss) &&
-         std::sqrt(error) <= tolerance * std::sqrt(length);
+         (error <= tolerance * length || error <= 2 * sensitivity(reference, x, batch, want));
 }
 
 }  // namespace

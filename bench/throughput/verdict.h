@@ -13,6 +13,8 @@ namespace skewbench::train {
 /// Passes if the gradient (to `tolerance` of its norm) and the loss (to a tenth of that) are finite and match
 /// the reference. It tries up to three batches, because rounding can flip a ReLU or a maximum on one batch,
 /// whereas a bug shows on all. `parameters` are in the task's memory, and the reference runs on the host.
+/// A deep model with batch norm amplifies rounding beyond the tolerance. So a gradient also passes if its error is at
+/// most twice the change that rounding the parameters makes in the reference.
 Verdict check_gradient(Task<float>& task, Task<float>& reference, const float* parameters,
                        const std::function<Batch()>& draw, double tolerance = 1e-3);
 Verdict check_gradient(Context<float>& ctx, Settings settings);  ///< the same for the rank's first worker

@@ -74,6 +74,24 @@ TEST(CheckGradient, TriesThreeBatches) {
   }
 }
 
+TEST(CheckGradient, AllowsWhatRoundingDoesToTheReference) {
+  class Steep : public Parabola {  // rounding x[0] = 1 changes the gradient by 1 % of its length
+   public:
+    using Parabola::Parabola;
+    double loss_and_gradient(const float* x, const Batch& batch, float* gradient) override {
+      const double loss = Parabola::loss_and_gradient(x, batch, gradient);
+      gradient[2] = x[0] == 1 ? 0 : 0.045f;
+      return loss;
+    }
+  };
+  AlignedVector<float> x(16);
+  x[0] = 1;
+  for (const auto& [factor, verdict] : {std::pair{1.03, Verdict::passed}, {1.06, Verdict::incorrect}}) {
+    Steep task(factor), reference;
+    EXPECT_EQ(check_gradient(task, reference, x.data(), [] { return Batch(); }), verdict) << factor;
+  }
+}
+
 TEST(CheckGradient, NaNAndInfinityFailOnEitherSide) {
   for (const double value : {std::numeric_limits<double>::quiet_NaN(), std::numeric_limits<double>::infinity()}) {
     EXPECT_EQ(check(Parabola(value)), Verdict::incorrect);
