@@ -33,7 +33,7 @@ from skewbench.sweep.task import RunningTask, Task
 FAILURES = ("FAILED", "UNREADABLE")
 LONG_CASE_SECONDS = 60  # a case that runs longer is announced in the log
 LOG_INTERVAL_SECONDS = 10  # minimum time between progress lines in a log
-LISTING_SECONDS = 30  # how long the file names from the listing of a folder are trusted
+LISTING_SECONDS_PER_FILE = 2e-4  # how long the listing of a folder is trusted; making it takes a small part of that
 
 
 @dataclass
@@ -64,7 +64,7 @@ class Runner:
         self._driver_copy: Path | None = None
         self._revision: dict[str, str] = {}
         self._is_silent = False
-        self._listings: dict[Path, tuple[float, case_state.Folder]] = {}  # each with its time
+        self._listings: dict[Path, tuple[float, case_state.Folder]] = {}  # each with the time when it expires
 
     @property
     def is_stopped(self) -> bool:
@@ -253,8 +253,9 @@ class Runner:
 
     def _listing(self, folder: Path) -> case_state.Folder:
         """Returns a recent snapshot. One for each case would take quadratic time in a sweep of short cases."""
-        if folder not in self._listings or time.monotonic() - self._listings[folder][0] > LISTING_SECONDS:
-            self._listings[folder] = time.monotonic(), case_state.Folder(folder)
+        if folder not in self._listings or time.monotonic() > self._listings[folder][0]:
+            snapshot = case_state.Folder(folder)
+            self._listings[folder] = time.monotonic() + LISTING_SECONDS_PER_FILE * (1 + len(snapshot.names)), snapshot
         return self._listings[folder][1]
 
     def _note_checkpoints(self, tasks: list[Task]) -> None:

@@ -65,7 +65,7 @@ def test_finished_cases_are_skipped(work):
 def test_more_cases_need_no_more_listings_and_readers(work):
     script = """import runpy, sys
 from skewbench.sweep import runner
-runner.LISTING_SECONDS = float("inf")
+runner.LISTING_SECONDS_PER_FILE = float("inf")
 sys.addaudithook(lambda event, values: print("EVENT", event, *values) if event in ("os.fork", "os.listdir") else None)
 runpy.run_module("skewbench", run_name="__main__")"""
 
@@ -85,6 +85,17 @@ runpy.run_module("skewbench", run_name="__main__")"""
         output = events(verb)
         assert "4 finished" in output
         assert output.count("EVENT os.fork") == 1
+
+
+def test_a_runner_finds_a_result_that_one_with_other_axes_has_made_meanwhile(work):
+    work.write('[[grid]]\nskew = ["wait", "iid"]\n')
+    first = work.start("run")
+    wait_for((work.bin / "waits").exists)
+    work.write('[[grid]]\nskew = "iid"\nseed = [1, 2]\n')
+    work.sweep("run")
+    (work.bin / "go").touch()
+    assert "2 finished" in first.communicate(timeout=TIMEOUT)[0]
+    assert work.starts() == ["wait", "iid", "iid"]  # one for each seed
 
 
 def test_a_failed_case_is_reported_and_the_others_run(work):
