@@ -81,8 +81,10 @@ std::vector<int64_t> sent_to_other_hosts(const CaseFixture& fixture, const std::
   std::vector<int64_t> sent = fixture.all_reduce_bytes;
   for (const auto& [edge, bytes] : fixture.meter.ledger.edges())
     sent[static_cast<std::size_t>(fixture.placement.rank_of(edge.to))] += bytes.wire;
-  for (std::size_t rank = 0; rank < sent.size(); ++rank)
+  for (std::size_t rank = 0; rank < sent.size(); ++rank) {
+    sent[rank] -= fixture.exchange.spared_bytes(static_cast<int>(rank));
     if (hosts[rank] == hosts[static_cast<std::size_t>(fixture.placement.rank())]) sent[rank] = 0;
+  }
   return sent;
 }
 
@@ -413,7 +415,7 @@ Row measure_in_order(const Case& config, const exchange::Communicator& communica
   return row;
 }
 
-/// Returns an order of the ranks that puts neighbours on the same host. It is the same for all transports.
+/// Returns an order of the ranks that puts neighbours on the same host.
 topology::RankOrder order_for_case(const Case& config, const std::vector<std::string>& hosts) {
   if (!config.may_reorder_ranks) return {};
   std::vector<int> first_ranks;  // [rank]: of its host
@@ -422,7 +424,7 @@ topology::RankOrder order_for_case(const Case& config, const std::vector<std::st
   const bool is_per_edge = find_operation(config.operation).vectors_per_edge > 0;
   return exchange::choose_rank_order(config.make_topology(),
                                      is_per_edge ? exchange::Addressing::per_edge : exchange::Addressing::per_worker,
-                                     first_ranks);
+                                     config.is_baseline() ? "mpi" : config.transport, first_ranks);
 }
 
 }  // namespace

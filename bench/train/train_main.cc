@@ -88,8 +88,9 @@ topology::RankOrder order_for_training(const Settings& settings, const std::vect
   if (algorithm.uses_all_reduce || settings.algorithm_file || algorithm.runs_on == star) return {};
   const bool relays = algorithm.runs_on == trees || algorithm.runs_on == one_tree;
   const bool is_per_edge = relays || algorithm.is_asynchronous || settings.hyper.absence.any();
-  return exchange::choose_rank_order(
-      settings.topology, is_per_edge ? exchange::Addressing::per_edge : exchange::Addressing::per_worker, hosts);
+  return exchange::choose_rank_order(settings.topology,
+                                     is_per_edge ? exchange::Addressing::per_edge : exchange::Addressing::per_worker,
+                                     settings.options.text("exchange"), hosts);
 }
 
 /// Collective. Returns the reordered ranks and adds a line for the log, or returns null if they keep their order.

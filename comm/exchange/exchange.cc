@@ -126,7 +126,7 @@ const Slice& Exchange::sent(const ChannelState& channel, int from, int to) const
 void Exchange::count_bytes(ChannelState& channel) {
   const ChannelPlan& plan = *channel.plan;
   const int64_t size = channel.spec.element_bytes, length_bytes = channel.spec.fixed_length ? 0 : sizeof(int64_t);
-  plan.find_entries(meter_.ledger, placement_);
+  plan.find_entries(meter_.ledger);
   for (const auto& [edge, bytes] : plan.payload) bytes->payload += sent(channel, edge.from, edge.to).count * size;
   for (std::size_t i = 0; i < plan.outgoing.size(); ++i)
     plan.wire[i]->wire += sent(channel, plan.outgoing[i].from, plan.outgoing[i].to).count * size + length_bytes;
@@ -384,6 +384,10 @@ bool Exchange::loses(int from, int to, int lane, int64_t round) const {
 
 bool Exchange::has_fixed_lengths() const {
   return std::ranges::all_of(channels_, [](const ChannelState& channel) { return channel.spec.fixed_length; });
+}
+
+int64_t Exchange::spared_bytes(int rank) const {
+  return transport_->spared_bytes(rank) + (host_transport_ ? host_transport_->spared_bytes(rank) : 0);
 }
 
 int64_t Exchange::buffer_bytes() const {

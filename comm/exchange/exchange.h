@@ -135,6 +135,7 @@ class Exchange {
   StateTable& state() { return state_; }  ///< schemes declare their persistent state here
   bool has_fixed_lengths() const;         ///< on all channels so far
   int64_t buffer_bytes() const;           ///< receive buffers of this rank
+  int64_t spared_bytes(int rank) const;   ///< Transport::spared_bytes() of all channels
 
  private:
   struct Post {

@@ -39,4 +39,13 @@ TEST_P(ExchangeCuda, EveryMessageArrivesOnItsEdgeAndCountsAsOnTheHost) {
   }
 }
 
+TEST(ForwardingCuda, EveryStagedMessageArrivesOnItsEdge) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  for (const TestTopology& example : kCases) {
+    TestWorld world(example, uneven_hosts(), Memory(queue));
+    expect_delivery_on_every_edge(world);
+  }
+}
+
 }  // namespace skewbench::exchange::exchange_cuda_mpi_test

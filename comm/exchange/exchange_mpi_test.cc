@@ -39,6 +39,31 @@ TEST(Exchange, EveryMessageArrivesOnItsEdge) {
     }
 }
 
+TEST(Exchange, EveryForwardedMessageArrivesOnItsEdge) {
+  for (const int64_t chunk : {int64_t{16}, chunk_bytes()}) {  // the last value restores the default
+    chunk_bytes() = chunk;
+    for (const TestTopology& example : kCases) {
+      TestWorld world(example, uneven_hosts(), Memory());
+      expect_delivery_on_every_edge(world);
+    }
+  }
+}
+
+// The other ranks of its host depend on a rank that ends in the middle of a round.
+TEST(Exchange, AnUnfinishedRoundIsStillForwarded) {
+  const Communicator& ranks = *test_communicator();
+  const topology::Graph graph = topology::Graph::complete(ranks.size());
+  const ChannelPlan plan(graph, Placement(ranks.size(), ranks.size(), ranks.rank()), Addressing::per_worker);
+  std::vector<int> values(ranks.size(), ranks.rank()), expected(ranks.size());
+  std::iota(expected.begin(), expected.end(), 0);
+  std::vector<Message> sends, receives;
+  for (const auto& [rank, from, to] : plan.outgoing) sends.push_back({rank, &values[from], 4, {from, to}, 0});
+  for (const auto& [rank, from, to] : plan.incoming) receives.push_back({rank, &values[from], 4, {from, to}, 0});
+  make_neighbours_transport(ranks, Memory(), /*is_staged=*/false, uneven_hosts())
+      ->begin_along({{&plan, /*max_bytes=*/4, /*fixed_length=*/true}}, sends, receives);
+  EXPECT_EQ(values, expected);
+}
+
 TEST(Exchange, AnEmptyMessageIsNotALostOne) {
   for (const TestTopology& example : kCases) {
     World world(example);

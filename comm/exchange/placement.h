@@ -1,6 +1,8 @@
 // Assigns consecutive workers to each rank. The first (workers % ranks) ranks host one extra worker.
 #pragma once
 
+#include <vector>
+
 #include "base/error.h"
 
 namespace skewbench::exchange {
@@ -29,6 +31,11 @@ class Placement {
   int rank_of(int worker) const {
     const int per_rank = workers_ / ranks_, extra = workers_ % ranks_, boundary = extra * (per_rank + 1);
     return worker < boundary ? worker / (per_rank + 1) : extra + (worker - boundary) / per_rank;
+  }
+  std::vector<int> ranks_of_workers() const {
+    std::vector<int> ranks;
+    for (int worker = 0; worker < workers_; ++worker) ranks.push_back(rank_of(worker));
+    return ranks;
   }
 
  private:

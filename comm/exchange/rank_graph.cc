@@ -12,13 +12,13 @@ constexpr std::size_t kNoEdge = SIZE_MAX;
 
 /// Lists each neighbouring rank once for every message of the busier direction.
 /// Both ranks of a pair arrive at the same count.
-std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<int>& excluded_ranks) {
+std::vector<int> mirrored_neighbours(const Forwarding& plan, const std::vector<int>& excluded_ranks) {
   struct Counts {
     std::size_t sent = 0, received = 0;
   };
   std::map<int, Counts> messages;
-  for (const RemoteEdge& remote_edge : plan.outgoing) ++messages[remote_edge.remote_rank].sent;
-  for (const RemoteEdge& remote_edge : plan.incoming) ++messages[remote_edge.remote_rank].received;
+  for (const RemoteEdge& remote_edge : plan.direct_outgoing) ++messages[remote_edge.remote_rank].sent;
+  for (const RemoteEdge& remote_edge : plan.direct_incoming) ++messages[remote_edge.remote_rank].received;
   for (const int rank : excluded_ranks) messages.erase(rank);
   std::vector<int> neighbours;
   for (const auto& [rank, counts] : messages)
@@ -28,7 +28,7 @@ std::vector<int> mirrored_neighbours(const ChannelPlan& plan, const std::vector<
 
 }  // namespace
 
-RankGraph::RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& excluded_ranks)
+RankGraph::RankGraph(const Communicator& communicator, const Forwarding& plan, const std::vector<int>& excluded_ranks)
     : neighbours_(mirrored_neighbours(plan, excluded_ranks)), types_(neighbours_.size() + 1, MPI_BYTE) {
   const auto degree = static_cast<int>(neighbours_.size());
   // Here and below: some libraries reject null arrays, even of a rank without neighbours.

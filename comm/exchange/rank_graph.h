@@ -10,16 +10,17 @@
 
 #include <vector>
 
-#include "comm/exchange/rank_plan.h"
+#include "comm/exchange/forwarding.h"
 #include "comm/exchange/transport.h"
 
 namespace skewbench::exchange {
 
 class RankGraph {
  public:
-  /// Collective. Omits the `excluded_ranks`, each of which must exclude this rank too.
+  /// Collective. Has the messages that are not forwarded.
+  /// Omits the `excluded_ranks`, each of which must exclude this rank too.
   /// Throws on every rank if the MPI library does not deliver the first collective.
-  RankGraph(const Communicator& communicator, const ChannelPlan& plan, const std::vector<int>& excluded_ranks);
+  RankGraph(const Communicator& communicator, const Forwarding& plan, const std::vector<int>& excluded_ranks);
   ~RankGraph();
   RankGraph(const RankGraph&) = delete;
   RankGraph& operator=(const RankGraph&) = delete;

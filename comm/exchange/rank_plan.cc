@@ -14,8 +14,8 @@ bool by_rank_then_edge(const RemoteEdge& a, const RemoteEdge& b) {
 
 }  // namespace
 
-ChannelPlan::ChannelPlan(const topology::Graph& worker_graph, const Placement& placement, Addressing how)
-    : graph(&worker_graph), addressing(how) {
+ChannelPlan::ChannelPlan(const topology::Graph& worker_graph, const Placement& where, Addressing how)
+    : graph(&worker_graph), placement(where), addressing(how) {
   // A vector is sent to each rank only once. The edges ascend, so the one to its lowest receiver comes first.
   const auto add = [&](std::vector<RemoteEdge>& list, const RemoteEdge& edge) {
     const bool is_same_vector = !list.empty() && list.back().remote_rank == edge.remote_rank &&
@@ -37,7 +37,7 @@ std::size_t ChannelPlan::arrival(int from, int to) const {
   return static_cast<std::size_t>(std::ranges::lower_bound(incoming, wanted, {}, edge_of) - incoming.begin());
 }
 
-void ChannelPlan::find_entries(ByteLedger& ledger, const Placement& placement) const {
+void ChannelPlan::find_entries(ByteLedger& ledger) const {
   if (!payload.empty()) return;
   for (int from = placement.first(); from < placement.last(); ++from) {
     const std::span<const int> receivers = graph->out(from);

@@ -23,6 +23,7 @@ struct RemoteEdge {
 /// The remote edges of one channel in one phase, sorted by (remote rank, from, to). Messages are sent in this order.
 struct ChannelPlan {
   const topology::Graph* graph = nullptr;
+  Placement placement;
   std::vector<RemoteEdge> outgoing, incoming;
   Addressing addressing;
   /// Ledger entries, cached at first use: one per range of edges that carry the same message of a local worker,
@@ -35,7 +36,7 @@ struct ChannelPlan {
   /// Returns the position in `incoming` of the message on an edge from another rank to a local worker.
   std::size_t arrival(int from, int to) const;
   /// Fills `payload` and `wire`, unless that is done.
-  void find_entries(ByteLedger& ledger, const Placement& placement) const;
+  void find_entries(ByteLedger& ledger) const;
 };
 
 /// The ranks that this rank exchanges with in one phase, over all lanes.

@@ -4,6 +4,8 @@
 #include <map>
 #include <string>
 
+#include "comm/exchange/transport.h"
+
 namespace skewbench::exchange {
 
 int world_rank() {
@@ -13,11 +15,12 @@ int world_rank() {
 }
 
 topology::RankOrder choose_rank_order(const topology::Topology& topology, Addressing addressing,
-                                      const std::vector<int>& hosts) {
+                                      const std::string& transport, const std::vector<int>& hosts) {
   const Placement placement(topology.workers, static_cast<int>(hosts.size()), /*rank=*/0);
-  std::vector<int> position_of;
-  for (int worker = 0; worker < topology.workers; ++worker) position_of.push_back(placement.rank_of(worker));
-  return topology::choose_rank_order({topology, position_of, addressing == Addressing::per_edge}, hosts);
+  topology::Traffic traffic{placement.ranks_of_workers(), topology::Copies::per_edge};
+  if (addressing == Addressing::per_worker)
+    traffic.copies = forwards_within_hosts(transport) ? topology::Copies::per_host : topology::Copies::per_rank;
+  return topology::choose_rank_order(topology, traffic, hosts);
 }
 
 // MPI's own `reorder` flag is ignored by some libraries, and has made others hang (open-mpi/ompi#11756, #8939).

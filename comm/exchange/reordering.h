@@ -6,6 +6,7 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "comm/exchange/mpi_support.h"
@@ -17,10 +18,10 @@ namespace skewbench::exchange {
 /// Returns this process's rank in MPI_COMM_WORLD.
 int world_rank();
 
-/// topology::choose_rank_order() for workers that are placed as by Placement. It does not communicate.
-/// Throws if there are more ranks than workers.
+/// topology::choose_rank_order() for workers that are placed as by Placement, and the messages of that transport.
+/// It does not communicate. Throws if there are more ranks than workers.
 topology::RankOrder choose_rank_order(const topology::Topology& topology, Addressing addressing,
-                                      const std::vector<int>& hosts);
+                                      const std::string& transport, const std::vector<int>& hosts);
 
 /// Collective. Returns the ranks of `communicator` in that order, or null if they keep theirs.
 std::unique_ptr<Communicator> reorder_ranks(const Communicator& communicator, const topology::RankOrder& order);

@@ -63,13 +63,13 @@ std::unique_ptr<Transport> make_auto(const Communicator& communicator, Memory me
     if (!device::properties().is_on_cpu && prefers_nccl(communicator, memory, communicator.host()))
       return make_nccl_transport(communicator, memory);
     // Even CUDA-aware Open MPI does not promise that neighbour collectives accept device memory.
-    return make_neighbours_transport(communicator, memory, /*is_staged=*/true);
+    return make_neighbours_transport(communicator, memory, /*is_staged=*/true, communicator.hosts());
   }
   try {
     if (memory.arena()) return make_shared_memory(communicator, memory);
   } catch (const Error&) {  // thrown on every rank, so all fall back together
   }
-  return make_neighbours(communicator, memory);
+  return make_neighbours_transport(communicator, memory, /*is_staged=*/false, communicator.hosts());
 }
 
 enum class Supports { host, device, both };
@@ -131,6 +131,11 @@ void require_transport(const std::string& name, bool on_device) {
 }
 
 bool uses_arena(const std::string& name) { return find_transport(name).arena != ArenaUse::none; }
+
+bool forwards_within_hosts(const std::string& name) {
+  const TransportEntry& entry = find_transport(name);
+  return entry.make == make_auto || entry.make == make_shared_memory;
+}
 
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name) {
   const ArenaUse use = find_transport(name).arena;

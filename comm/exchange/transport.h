@@ -63,6 +63,8 @@ class Transport {
                            std::vector<Message>& receives) {
     begin(sends, receives);
   }
+  /// The bytes for `rank` that this rank did not have to send so far, because a rank of that host forwarded them.
+  virtual int64_t spared_bytes(int /*rank*/) const { return 0; }
   /// The name of the transport for the messages in host memory, if this one is on a device.
   virtual std::string transport_for_host() const { return "mpi"; }
 
@@ -108,6 +110,9 @@ std::string why_unavailable(const Communicator& communicator, Memory memory, con
 /// Whether the transport reads vectors in shared host memory where it can.
 bool uses_arena(const std::string& name);
 
+/// Whether the transport sends a vector only once to each other host (forwarding.h).
+bool forwards_within_hosts(const std::string& name);
+
 /// Collective. Returns shared host memory for the vectors if the transport uses it and there are several ranks,
 /// otherwise null. "auto" uses none if every rank is alone on its host.
 std::unique_ptr<Arena> make_arena(const Communicator& communicator, const std::string& name);
@@ -139,9 +144,10 @@ std::string find_shared_gpu(const Communicator& communicator, std::string (*gpu_
 std::unique_ptr<Transport> make_shared_transport(const Communicator& communicator, Memory memory,
                                                  const Communicator& host);
 std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, Memory memory, bool is_staged);
+/// With `hosts`, as from Communicator::hosts(), it sends a vector only once to each other host.
 /// `excluded_ranks` lists the ranks that another transport reaches.
 std::unique_ptr<Transport> make_neighbours_transport(const Communicator& communicator, Memory memory, bool is_staged,
-                                                     std::vector<int> excluded_ranks = {});
+                                                     std::vector<int> hosts = {}, std::vector<int> excluded_ranks = {});
 std::unique_ptr<Transport> make_nccl_transport(const Communicator& communicator, Memory memory);
 
 }  // namespace skewbench::exchange

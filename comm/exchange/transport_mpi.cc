@@ -1,6 +1,9 @@
 // The transports that use MPI. mpi and staged send non-blocking point-to-point messages.
 // neighbours sends the messages that follow a graph with neighbour collectives (rank_graph.h),
 // and the others point to point. All split long host messages into chunks.
+//
+// If neighbours is given the hosts, a collective carries a vector to only one rank of each other host (forwarding.h).
+// That rank forwards each chunk point to point as soon as its collective is complete. Staged chunks stay on the host.
 #include <algorithm>
 #include <climits>
 #include <deque>
@@ -88,12 +91,13 @@ class MpiTransport : public Transport {
  public:
   struct Options {
     bool is_staged = false, uses_collectives = false;
+    std::vector<int> hosts{};           // [rank]; empty if nothing is forwarded
     std::vector<int> excluded_ranks{};  // the ranks that collectives do not reach
   };
 
   MpiTransport(const Communicator& communicator, Memory memory, Options options)
       : Transport(communicator, memory), options_(std::move(options)), tag_(communicator.new_tag()),
-        exceptions_(std::uncaught_exceptions()) {
+        forward_tag_(communicator.new_tag()), spared_(options_.hosts.size()), exceptions_(std::uncaught_exceptions()) {
     if (options_.is_staged) staging_.emplace(memory.queue());
     if (memory.on_device()) ready_.emplace();
   }
@@ -102,10 +106,10 @@ class MpiTransport : public Transport {
     if (std::uncaught_exceptions() != exceptions_) return;
     try {
       end_overlap();  // the other ranks may have started their half
+      wait_until([this] { return test_requests(); }, [this] { return missing(); });
     } catch (const Error&) {
       return;
     }
-    MPI_Waitall(static_cast<int>(requests_.size()), requests_.data(), MPI_STATUSES_IGNORE);
   }
 
   std::string name() const override {
@@ -113,7 +117,11 @@ class MpiTransport : public Transport {
     if (staging_) return calls + " through page-locked copies";
     return memory().on_device() ? calls + " from device memory" : calls;
   }
-  std::string transport_for_host() const override { return options_.uses_collectives ? "neighbours" : "mpi"; }
+  std::string transport_for_host() const override {
+    if (!options_.hosts.empty()) return "auto";
+    return options_.uses_collectives ? "neighbours" : "mpi";
+  }
+  int64_t spared_bytes(int rank) const override { return spared_.empty() ? 0 : spared_[rank]; }
 
   void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
     begin_along({}, sends, receives);
@@ -127,6 +135,7 @@ class MpiTransport : public Transport {
     requests_.clear();
     readable_.clear();
     chunks_.clear();
+    forwards_.clear();
     next_ = 0;
     if (!ready_) return start(sends, receives);
     deferred_ = Round{sends, receives};
@@ -136,10 +145,7 @@ class MpiTransport : public Transport {
   int64_t progress() override {
     if (deferred_ && !ready_->has_completed()) return 0;
     end_overlap();
-    for (int done = 0; next_ < requests_.size(); ++next_) {
-      MPI_CALL(MPI_Test(&requests_[next_], &done, MPI_STATUS_IGNORE));
-      if (!done) return staging_ ? 0 : readable_[next_];
-    }
+    if (!test_requests()) return staging_ ? 0 : readable_[next_];
     if (staging_ && !is_complete_) staging_->upload();
     is_complete_ = true;
     return kWhole;
@@ -173,6 +179,32 @@ class MpiTransport : public Transport {
     std::vector<Message> sends, receives;
   };
 
+  /// A chunk to send on, once the collective that brings it is complete.
+  struct Forward {
+    std::size_t request;
+    Message chunk;
+  };
+
+  /// The paths of a plan's messages.
+  struct Paths {
+    Paths(const Communicator& communicator, const ChannelPlan& plan, const Options& options)
+        : forwarding(plan, options.hosts), graph(communicator, forwarding, options.excluded_ranks) {}
+    Forwarding forwarding;
+    RankGraph graph;
+  };
+
+  /// Returns whether all requests are complete, and forwards what has arrived. A forwarded chunk is awaited only after
+  /// this rank has forwarded those of the same collective, so two ranks never wait for each other.
+  bool test_requests() {
+    for (int done = 0; next_ < requests_.size(); ++next_) {
+      MPI_CALL(MPI_Test(&requests_[next_], &done, MPI_STATUS_IGNORE));
+      if (!done) return false;
+      for (; !forwards_.empty() && forwards_.front().request == next_; forwards_.pop_front())
+        send(forwards_.front().chunk, forward_tag_);
+    }
+    return true;
+  }
+
   /// Device messages travel whole, as far as MPI's counts allow.
   int64_t chunk_length() const {
     return memory().on_device() ? kMaxChunkBytes : std::min(chunk_bytes(), kMaxChunkBytes);
@@ -188,8 +220,7 @@ class MpiTransport : public Transport {
   /// Collective if a plan is new.
   void take_routes(const std::vector<Route>& routes) {
     routes_ = routes;
-    for (const Route& route : routes)
-      graphs_.try_emplace(route.plan, communicator(), *route.plan, options_.excluded_ranks);
+    for (const Route& route : routes) paths_.try_emplace(route.plan, communicator(), *route.plan, options_);
   }
 
   /// Adds a request. Once all earlier ones are complete, `readable` leading bytes of every message have arrived.
@@ -218,20 +249,26 @@ class MpiTransport : public Transport {
     }
   }
 
+  void receive(const Message& chunk, int tag, int64_t readable) {
+    MPI_Request& request = add_request(readable);
+    MPI_CALL(MPI_Irecv(chunk.data, static_cast<int>(chunk.bytes), MPI_BYTE, chunk.rank, tag, communicator().handle(),
+                       &request));
+    add_chunk(chunk, /*is_sent=*/false, /*is_certain=*/tag == tag_);  // a forwarded one may have reached this host
+  }
+
+  void send(const Message& chunk, int tag) {
+    MPI_Request& request = add_request(0);  // pending sends need further polling
+    MPI_CALL(MPI_Isend(chunk.data, static_cast<int>(chunk.bytes), MPI_BYTE, chunk.rank, tag, communicator().handle(),
+                       &request));
+    add_chunk(chunk, /*is_sent=*/true, /*is_certain=*/true);
+  }
+
   void start(const std::vector<Message>& sends, const std::vector<Message>& receives) {
     for_each_chunk(receives, [&](int64_t offset, const Message& chunk) {
-      MPI_Request& request = add_request(routes_.empty() ? offset : 0);  // the collectives come later
-      MPI_CALL(MPI_Irecv(chunk.data, static_cast<int>(chunk.bytes), MPI_BYTE, chunk.rank, tag_, communicator().handle(),
-                         &request));
-      add_chunk(chunk, /*is_sent=*/false, /*is_certain=*/true);
+      receive(chunk, tag_, routes_.empty() ? offset : 0);  // the collectives come later
     });
     start_collectives(sends, receives);
-    for_each_chunk(sends, [&](int64_t, const Message& chunk) {
-      MPI_Request& request = add_request(0);  // pending sends need further polling
-      MPI_CALL(MPI_Isend(chunk.data, static_cast<int>(chunk.bytes), MPI_BYTE, chunk.rank, tag_, communicator().handle(),
-                         &request));
-      add_chunk(chunk, /*is_sent=*/true, /*is_certain=*/true);
-    });
+    for_each_chunk(sends, [&](int64_t, const Message& chunk) { send(chunk, tag_); });
   }
 
   /// Starts one collective for each chunk of each route. All ranks must agree on their number,
@@ -251,27 +288,51 @@ class MpiTransport : public Transport {
         list_route_chunks(sends, at, begin, length, sent);
         list_route_chunks(receives, at, begin, length, received);
         if (started == arguments_.size()) arguments_.emplace_back();
-        add_request(number * chunk_length()) = graphs_.at(route.plan).start(sent, received, arguments_[started++]);
-        for (const Message& chunk : received) add_chunk(chunk, /*is_sent=*/false, /*is_certain=*/false);
-        for (const Message& chunk : sent) add_chunk(chunk, /*is_sent=*/true, /*is_certain=*/false);
+        start_collective(paths_.at(route.plan), number * chunk_length(), arguments_[started++]);
       }
     }
   }
 
+  /// Starts the transfers of the chunks in collective_. Those that are forwarded are left out of the collective.
+  void start_collective(const Paths& paths, int64_t readable, RankGraph::Arguments& arguments) {
+    const Forwarding& forwarding = paths.forwarding;
+    auto& [sent, received] = collective_;
+    const auto is_spared = [&](const Message& chunk) { return forwarding.is_spared(chunk.edge.from, chunk.rank); };
+    for (const Message& chunk : sent)
+      if (is_spared(chunk)) spared_[chunk.rank] += chunk.bytes;
+    std::erase_if(sent, is_spared);
+    std::vector<Message> forwarded;
+    for (const Message& chunk : received)
+      if (const auto rank = forwarding.forwarder_of(chunk.edge.from))
+        forwarded.push_back({*rank, chunk.data, chunk.bytes, chunk.edge});
+    std::erase_if(received, [&](const Message& chunk) { return forwarding.forwarder_of(chunk.edge.from).has_value(); });
+
+    add_request(readable) = paths.graph.start(sent, received, arguments);
+    for (const Message& chunk : received) {
+      add_chunk(chunk, /*is_sent=*/false, /*is_certain=*/false);
+      for (const auto& [rank, from, to] : forwarding.forwards_of(chunk.edge.from))
+        forwards_.push_back({requests_.size() - 1, {rank, chunk.data, chunk.bytes, {from, to}}});
+    }
+    for (const Message& chunk : sent) add_chunk(chunk, /*is_sent=*/true, /*is_certain=*/false);
+    for (const Message& chunk : forwarded) receive(chunk, forward_tag_, readable);
+  }
+
   const Options options_;
-  const int tag_;   // unique, so that unrelated messages cannot match
-  int exceptions_;  // uncaught exceptions at construction
+  const int tag_, forward_tag_;  // unique, so that unrelated messages cannot match
+  std::vector<int64_t> spared_;  // [rank]: bytes
+  int exceptions_;               // uncaught exceptions at construction
   std::optional<Staging> staging_;
   std::optional<device::Event> ready_;  // on a device: MPI may use the buffers of deferred_
   std::optional<Round> deferred_;
-  std::map<const ChannelPlan*, RankGraph> graphs_;
+  std::map<const ChannelPlan*, Paths> paths_;
   std::vector<Route> routes_;                   // of this round; empty without collectives
   std::deque<RankGraph::Arguments> arguments_;  // [collective of a round]
-  std::vector<MPI_Request> requests_;           // receives, then collectives, then sends
+  std::vector<MPI_Request> requests_;           // receives, collectives with their forwarded chunks, sends
   std::vector<int64_t> readable_;               // [request]: see add_request()
   std::vector<Chunk> chunks_;
-  Round collective_;      // the chunks of one collective; a member, so that short rounds need not allocate
-  std::size_t next_ = 0;  // the first request that is not complete
+  std::deque<Forward> forwards_;  // not yet sent, by ascending request
+  Round collective_;              // the chunks of one collective; a member, so that short rounds need not allocate
+  std::size_t next_ = 0;          // the first request that is not complete
   bool is_complete_ = true;
 };
 
@@ -282,9 +343,11 @@ std::unique_ptr<Transport> make_mpi_transport(const Communicator& communicator, 
 }
 
 std::unique_ptr<Transport> make_neighbours_transport(const Communicator& communicator, Memory memory, bool is_staged,
-                                                     std::vector<int> excluded_ranks) {
-  MpiTransport::Options options{
-      .is_staged = is_staged, .uses_collectives = true, .excluded_ranks = std::move(excluded_ranks)};
+                                                     std::vector<int> hosts, std::vector<int> excluded_ranks) {
+  MpiTransport::Options options{.is_staged = is_staged,
+                                .uses_collectives = true,
+                                .hosts = std::move(hosts),
+                                .excluded_ranks = std::move(excluded_ranks)};
   return std::make_unique<MpiTransport>(communicator, memory, std::move(options));
 }
 

@@ -1,6 +1,6 @@
 // The transport shared: ranks on one host read each other's vectors in place. A sender publishes the offsets of its
 // vectors in its arena (kernels/device/arena.h). Each rank writes only to its own arena and maps the others read-only.
-// Other hosts are reached by the transport neighbours.
+// Other hosts are reached by the transport neighbours, which sends a vector only once to each.
 //
 // Each pair of ranks counts its rounds. The sender increments `sent` when its list of offsets is complete.
 // The receiver increments `read` when it has finished reading. The sender waits for this before
@@ -86,7 +86,7 @@ class SharedTransport : public Transport {
     std::vector<int> ranks_here;
     for (const ArenaInfo& info : infos) ranks_here.push_back(info.rank);
     if (host_.size() < communicator.size())
-      remote_ = make_neighbours_transport(communicator, memory, /*is_staged=*/false, ranks_here);
+      remote_ = make_neighbours_transport(communicator, memory, /*is_staged=*/false, communicator.hosts(), ranks_here);
   }
   // Do not wait during stack unwinding: the other ranks may never read, which would hide the error.
   ~SharedTransport() override {
@@ -101,6 +101,8 @@ class SharedTransport : public Transport {
   bool reads_in_place(int rank, int64_t bytes) const override {
     return bytes > kShort && peer_index_[static_cast<std::size_t>(rank)] >= 0;
   }
+
+  int64_t spared_bytes(int rank) const override { return remote_ ? remote_->spared_bytes(rank) : 0; }
 
   void begin(const std::vector<Message>& sends, std::vector<Message>& receives) override {
     begin_along({}, sends, receives);

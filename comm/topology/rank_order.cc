@@ -2,112 +2,130 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 namespace skewbench::topology {
 namespace {
 
-/// Returns the messages of a graph between different positions, as edges between those.
-std::vector<Edge> messages_between_positions(const Traffic& traffic, const Graph& graph) {
-  std::vector<Edge> messages;
-  for (int worker = 0; worker < graph.workers(); ++worker) {
-    const int from = traffic.position_of[worker];
-    int previous = -1;  // the receivers ascend, so those of one position are adjacent
-    for (const int receiver : graph.out(worker)) {
-      const int to = traffic.position_of[receiver];
-      if (to != from && (traffic.is_per_edge || to != previous)) messages.push_back({from, to});
-      previous = to;
-    }
-  }
-  return messages;
-}
-
-/// Returns the vectors that the busiest host sends in an average round. `host_at` is the host of each position.
-double busiest_host_vectors(const Traffic& traffic, const std::vector<int>& host_at) {
-  const Topology& topology = traffic.topology;
-  int64_t messages = 0;
-  for (int phase = 0; phase < topology.period; ++phase) {
-    std::vector<int64_t> sent(host_at.size());  // [host]
-    for (int lane = 0; lane < topology.lanes; ++lane)
-      for (const auto& [from, to] : messages_between_positions(traffic, topology.graph(phase, lane)))
-        if (host_at[from] != host_at[to]) ++sent[host_at[from]];
-    messages += std::ranges::max(sent);
-  }
-  return static_cast<double>(messages) / (topology.period * topology.lanes);
-}
-
 /// Swaps the hosts of two positions whenever that lowers the sum of the squares of what the hosts send in a period.
 /// Unlike the maximum, that sum also rewards a swap between two hosts that are not the busiest.
+/// It keeps the counts of messages_leaving_hosts() up to date, instead of computing them for each swap.
 class HostSwapSearch {
  public:
   /// `host_at` is the first host of each position, from 0 to `hosts` - 1.
-  HostSwapSearch(const Traffic& traffic, std::vector<int> host_at, int hosts)
+  HostSwapSearch(const Topology& topology, const Traffic& traffic, std::vector<int> host_at, int hosts)
       : host_at_(std::move(host_at)), positions_(static_cast<int>(host_at_.size())), sent_(positions_),
-        with_position_(positions_), with_host_(positions_, std::vector<int>(hosts)), load_(hosts) {
-    for (const Graph& graph : traffic.topology.graphs)
-      for (const auto& [from, to] : messages_between_positions(traffic, graph)) add_message(from, to);
+        received_(positions_), load_(hosts) {
+    for (const Graph& graph : topology.graphs)
+      for (int worker = 0; worker < graph.workers(); ++worker) {
+        bool is_first = true;
+        for (const Transfer& transfer : transfers_of(worker, graph, traffic, host_at_)) {
+          if (std::exchange(is_first, false) || traffic.copies != Copies::per_host)
+            add_multicast(traffic.position_of[worker]);
+          received_[transfer.to].push_back(multicasts_.size() - 1);
+          add_receiver(multicasts_.back(), host_at_[transfer.to]);
+        }
+      }
   }
 
   /// Returns the host of each position. That of position 0 does not change.
   std::vector<int> run() {
     constexpr int kMaxPasses = 16;
+    constexpr int64_t kMaxWork = 1 << 30;  // only large or dense graphs reach it
     for (int pass = 0; pass < kMaxPasses; ++pass) {
       bool has_improved = false;
-      for (int a = 1; a < positions_; ++a) has_improved |= swap_with_later_positions(a);
+      for (int a = 1; a < positions_ && work_ < kMaxWork; ++a) has_improved |= swap_with_later_positions(a);
       if (!has_improved) break;
     }
     return host_at_;
   }
 
  private:
-  void add_message(int from, int to) {
-    ++sent_[from];
-    ++with_position_[from][to];
-    ++with_position_[to][from];
-    ++with_host_[from][host_at_[to]];
-    ++with_host_[to][host_at_[from]];
-    if (host_at_[from] != host_at_[to]) ++load_[host_at_[from]];
-  }
+  /// A message that is sent once to each other host that has some of its receivers.
+  struct Multicast {
+    struct Destination {
+      int host, receivers;
+    };
+    int sender;  // a position
+    std::vector<Destination> destinations{};
+  };
 
   bool swap_with_later_positions(int a) {
-    std::vector<int> with_a(positions_);
-    for (const auto& [other, messages] : with_position_[a]) with_a[other] = messages;
-    bool has_swapped = false;
+    const int64_t before = cost_;
+    int64_t best = cost_;
+    int home = host_at_[a];
     for (int b = a + 1; b < positions_; ++b) {
-      const int host_a = host_at_[a], host_b = host_at_[b];
-      if (host_a == host_b) continue;
-      // A swap leaves the loads of all other hosts as they are.
-      const int64_t load_a = load_after_replacing(a, b, with_a[b]), load_b = load_after_replacing(b, a, with_a[b]);
-      if (load_a * load_a + load_b * load_b >= load_[host_a] * load_[host_a] + load_[host_b] * load_[host_b]) continue;
-      load_[host_a] = load_a;
-      load_[host_b] = load_b;
-      move(a, host_b);
-      move(b, host_a);
-      has_swapped = true;
+      const int away = host_at_[b];
+      if (away == home) continue;
+      move(a, away);  // it stays there for the next trial, which often has the same host
+      move(b, home);
+      if (cost_ < best) {
+        best = cost_;
+        home = away;
+      } else {
+        move(b, away);
+      }
     }
-    return has_swapped;
-  }
-
-  /// A host's load is all that its positions send, less the messages among them. `between` are those of the two.
-  int64_t load_after_replacing(int leaving, int entering, int between) const {
-    const int host = host_at_[leaving];
-    const int64_t without = load_[host] - sent_[leaving] + with_host_[leaving][host];
-    return without + sent_[entering] - (with_host_[entering][host] - between);
+    move(a, home);
+    return best < before;
   }
 
   void move(int position, int host) {
-    for (const auto& [other, messages] : with_position_[position]) {
-      with_host_[other][host_at_[position]] -= messages;
-      with_host_[other][host] += messages;
+    const int old = std::exchange(host_at_[position], host);
+    if (old == host) return;
+    for (const std::size_t sent : sent_[position]) {
+      add_load(old, -copies_from(old, multicasts_[sent]));
+      add_load(host, copies_from(host, multicasts_[sent]));
     }
-    host_at_[position] = host;
+    for (const std::size_t received : received_[position]) {
+      remove_receiver(multicasts_[received], old);
+      add_receiver(multicasts_[received], host);
+    }
+  }
+
+  void add_multicast(int sender) {
+    sent_[sender].push_back(multicasts_.size());
+    multicasts_.push_back({sender});
+  }
+
+  std::vector<Multicast::Destination>::iterator find(Multicast& multicast, int host) {
+    work_ += std::ssize(multicast.destinations);
+    return std::ranges::find(multicast.destinations, host, &Multicast::Destination::host);
+  }
+
+  int64_t copies_from(int host, Multicast& multicast) {
+    return std::ssize(multicast.destinations) - (find(multicast, host) == multicast.destinations.end() ? 0 : 1);
+  }
+
+  void add_receiver(Multicast& multicast, int host) {
+    if (const auto at = find(multicast, host); at != multicast.destinations.end()) {
+      ++at->receivers;
+      return;
+    }
+    multicast.destinations.push_back({host, 1});
+    if (host != host_at_[multicast.sender]) add_load(host_at_[multicast.sender], 1);
+  }
+
+  void remove_receiver(Multicast& multicast, int host) {
+    const auto at = find(multicast, host);
+    if (--at->receivers > 0) return;
+    *at = multicast.destinations.back();
+    multicast.destinations.pop_back();
+    if (host != host_at_[multicast.sender]) add_load(host_at_[multicast.sender], -1);
+  }
+
+  void add_load(int host, int64_t messages) {
+    cost_ += messages * (2 * load_[host] + messages);
+    load_[host] += messages;
   }
 
   std::vector<int> host_at_;
   const int positions_;
-  std::vector<int> sent_;                          // [position]: messages to all others
-  std::vector<std::map<int, int>> with_position_;  // [position][other]: messages in both directions
-  std::vector<std::vector<int>> with_host_;        // [position][host]: likewise
-  std::vector<int64_t> load_;                      // [host]: messages to other hosts
+  std::vector<Multicast> multicasts_;
+  std::vector<std::vector<std::size_t>> sent_, received_;  // [position]: indices into multicasts_
+  std::vector<int64_t> load_;                              // [host]: messages to other hosts
+  int64_t cost_ = 0;                                       // the sum of their squares
+  int64_t work_ = 0;                                       // destinations searched
 };
 
 /// Numbers the hosts from 0, in the order of their first ranks.
@@ -133,17 +151,18 @@ std::vector<int> ranks_for_positions(const std::vector<int>& host_of_rank, const
 
 }  // namespace
 
-RankOrder choose_rank_order(const Traffic& traffic, const std::vector<int>& hosts) {
+RankOrder choose_rank_order(const Topology& topology, const Traffic& traffic, const std::vector<int>& hosts) {
   const std::vector<int> host_of_rank = numbered_by_first_rank(hosts);
   const int ranks = static_cast<int>(hosts.size()), host_count = std::ranges::max(host_of_rank) + 1;
   if (host_count == 1 || host_count == ranks || ranks > kMaxReorderedRanks) return {};
-  if (std::ranges::any_of(traffic.topology.graphs, &Graph::is_complete)) return {};
+  if (std::ranges::any_of(topology.graphs, &Graph::is_complete)) return {};
 
   // Most graphs number neighbours closely, so consecutive positions are a better start than a round-robin mapping.
   std::vector<int> consecutive = host_of_rank;
   std::ranges::sort(consecutive);
-  const std::vector<int> host_at = HostSwapSearch(traffic, consecutive, host_count).run();
-  const double before = busiest_host_vectors(traffic, host_of_rank), after = busiest_host_vectors(traffic, host_at);
+  const std::vector<int> host_at = HostSwapSearch(topology, traffic, consecutive, host_count).run();
+  const double before = busiest_host_vectors(topology, traffic, host_of_rank);
+  const double after = busiest_host_vectors(topology, traffic, host_at);
   if (after >= before) return {};
   return {ranks_for_positions(host_of_rank, host_at), before, after};
 }

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <set>
 
 #include "bench/train/testing/short_run.h"
 #include "comm/all_reduce/all_reduce.h"
@@ -14,8 +15,9 @@
 namespace {
 
 struct Traffic {
-  int64_t collectives = 0, collective_bytes = 0, longest_point_to_point = 0, graphs = 0;
-  int64_t to_other_hosts = 0;  // point to point
+  int64_t collectives = 0, collective_bytes = 0, graphs = 0;
+  int64_t to_other_hosts = 0, longest_point_to_point = 0;  // point to point, between hosts
+  int64_t collective_to_other_hosts = 0;
 } traffic;
 
 /// The library that MPI_Ineighbor_alltoallw imitates.
@@ -28,13 +30,19 @@ int degree_of(MPI_Comm graph) {
   return destinations;
 }
 
+std::vector<int> destinations_of(MPI_Comm graph) {
+  const int degree = degree_of(graph);
+  std::vector<int> sources(static_cast<std::size_t>(degree) + 1), destinations = sources, weights = sources;
+  PMPI_Dist_graph_neighbors(graph, degree, sources.data(), weights.data(), degree, destinations.data(), weights.data());
+  return destinations;
+}
+
 /// Reverses the entries of each rank's parallel edges.
 template <class T>
 void reverse_parallel_edges(MPI_Comm graph, T* entries) {
   const int degree = degree_of(graph);
-  std::vector<int> sources(static_cast<std::size_t>(degree) + 1), destinations = sources, weights = sources;
-  PMPI_Dist_graph_neighbors(graph, degree, sources.data(), weights.data(), degree, destinations.data(), weights.data());
-  const int* const ranks = sources.data();
+  const std::vector<int> neighbours = destinations_of(graph);
+  const int* const ranks = neighbours.data();
   for (const int* first = ranks; first != ranks + degree;) {
     const int* const last = std::upper_bound(first, ranks + degree, *first);
     std::reverse(entries + (first - ranks), entries + (last - ranks));
@@ -67,6 +75,11 @@ int MPI_Ineighbor_alltoallw(const void* sent, const int sent_counts[], const MPI
   const int degree = degree_of(graph);
   ++traffic.collectives;
   for (int edge = 0; edge < degree; ++edge) traffic.collective_bytes += sent_counts[edge];
+  int own = 0;
+  PMPI_Comm_rank(graph, &own);
+  const std::vector<int> destinations = destinations_of(graph);
+  for (int edge = 0; edge < degree; ++edge)
+    if (destinations[edge] / 2 != own / 2) traffic.collective_to_other_hosts += sent_counts[edge];
   if (library ==
       Library::
           reverses_parallel_edges) {  // the caller's arrays outlive the request, and it fills them again for each call
@@ -80,10 +93,12 @@ int MPI_Ineighbor_alltoallw(const void* sent, const int sent_counts[], const MPI
 
 int MPI_Isend(const void* data, int count, MPI_Datatype type, int rank, int tag, MPI_Comm communicator,
               MPI_Request* request) {
-  traffic.longest_point_to_point = std::max<int64_t>(traffic.longest_point_to_point, count);
   int own = 0;
   PMPI_Comm_rank(communicator, &own);
-  if (own / 2 != rank / 2) traffic.to_other_hosts += count;
+  if (own / 2 != rank / 2) {
+    traffic.to_other_hosts += count;
+    traffic.longest_point_to_point = std::max<int64_t>(traffic.longest_point_to_point, count);
+  }
   return PMPI_Isend(data, count, type, rank, tag, communicator, request);
 }
 
@@ -126,7 +141,38 @@ TEST(NeighbourCollectives, CarryEverySchemeThatFollowsAGraph) {
       EXPECT_GE(sent.collectives, kFourSteps.steps);
       EXPECT_GT(sent.collective_bytes, 1000);
       EXPECT_LE(sent.longest_point_to_point, 16 * 24)
-          << "only lengths and clock times, 24 bytes a worker, may go point to point";
+          << "only lengths and clock times, 24 bytes a worker, may go point to point between hosts";
+    }
+}
+
+/// Returns the messages that collectives carry from this rank to other hosts in a step, measured and expected.
+/// `ranks_per_copy` is 2 if the ranks of a host share one.
+std::pair<double, double> messages_to_other_hosts(const Settings& settings, int ranks_per_copy) {
+  const exchange::Communicator& world = *exchange::test_communicator();
+  const int64_t short_run = traffic_of(settings, {.steps = 2, .evaluate = false}).collective_to_other_hosts;
+  const int64_t two_steps = traffic_of(settings).collective_to_other_hosts - short_run;
+  const topology::Graph& graph = settings.topology.graph(0);
+  const Outcome one_step = train(settings, exchange::Communicator(MPI_COMM_SELF), {.steps = 1, .evaluate = false});
+  const int64_t message_bytes = one_step.payload[0] / std::ssize(graph.out(0));
+
+  const exchange::Placement placement(settings.workers, world.size(), world.rank());
+  std::set<topology::Edge> copies;
+  for (const auto& [from, to] : graph.edges())
+    if (placement.hosts(from) && placement.rank_of(to) / 2 != world.rank() / 2)
+      copies.insert({from, placement.rank_of(to) / ranks_per_copy});
+  return {static_cast<double>(two_steps) / static_cast<double>(2 * message_bytes), copies.size()};
+}
+
+TEST(NeighbourCollectives, SendAVectorOnceToEachHostByDefault) {
+  const std::pair<const char*, const char*> cases[] = {{"complete/n6/iid/d_psgd", ""},
+                                                       {"exponential/n11/iid/qg_dsgdm_n", "/drop=0.3"},
+                                                       {"torus/n9/iid/d_psgd", "/codec=int4"},
+                                                       {"complete/n5/iid/choco", "/codec=sign"}};
+  for (const auto& [scheme, options] : cases)
+    for (const auto& [transport, ranks_per_copy] : {std::pair{"", 2}, {"/exchange=neighbours", 1}}) {
+      const auto [sent, expected] =
+          messages_to_other_hosts(settings_of(scheme, std::string(options) + transport), ranks_per_copy);
+      EXPECT_EQ(sent, expected) << scheme << options << transport;
     }
 }
 

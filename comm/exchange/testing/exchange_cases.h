@@ -14,6 +14,7 @@ inline double word(int from, int to, int64_t step, int64_t e) {
 inline void expect_delivery_on_every_edge(TestWorld& world) {
   const Channel kinds[] = {
       {.name = "worker", .bound = 5, .is_read_in_place = true},
+      {.name = "variable worker", .bound = 12, .fixed_length = false},
       {.name = "edge", .addressing = Addressing::per_edge, .bound = 5},
       {.name = "variable", .addressing = Addressing::per_edge, .bound = 12, .fixed_length = false},
       {.name = "host", .addressing = Addressing::per_edge, .bound = 1, .location = Location::host}};
@@ -58,6 +59,13 @@ inline void expect_delivery_on_every_edge(TestWorld& world) {
       }
     world.exchange.release();
   }
+}
+
+/// Returns the hosts 0 1 1 1 0 0 0 1 ... for the ranks.
+inline std::vector<int> uneven_hosts() {
+  std::vector<int> hosts;
+  for (int rank = 0; rank < test_communicator()->size(); ++rank) hosts.push_back((rank + 2) / 3 % 2);
+  return hosts;
 }
 
 }  // namespace skewbench::exchange

@@ -19,6 +19,13 @@ struct TestWorld {
         arena(make_arena(*test_communicator(), transport)),
         state(placement.first(), placement.last(), arena ? Memory(*arena) : memory),
         exchange(make_transport(*test_communicator(), state.memory(), transport), placement, topology, meter, state) {}
+  /// Forwards messages as if the ranks were on these `hosts`. Those on a device are staged.
+  TestWorld(topology::Topology graphs, const std::vector<int>& hosts, Memory memory)
+      : topology(std::move(graphs)),
+        placement(topology.workers, test_communicator()->size(), test_communicator()->rank()),
+        state(placement.first(), placement.last(), memory),
+        exchange(make_neighbours_transport(*test_communicator(), memory, memory.on_device(), hosts), placement,
+                 topology, meter, state) {}
 
   topology::Topology topology;
   Placement placement;
