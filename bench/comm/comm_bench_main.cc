@@ -240,18 +240,18 @@ void print_heading(const harness::Columns& attributes, const Plan& plan) {
                               quantity_text(latency, kTimes),
                               quantity_text(std::get<double>(known.at("bandwidth_limit")), kSpeeds)));
   if (!text("network").empty()) print_comment("links between the hosts: " + text("network"));
+  if (!text("rank_links").empty()) print_comment("links of each rank: " + text("rank_links"));
   for (const std::string& reason : plan.dropped) print_comment("dropped: " + reason);
   print_legend(plan.rows.front().config);
 }
 
-/// Collective. Measures the links between the hosts and writes them beside the result.
-/// Returns the file's name on rank 0, if there is one.
-std::string record_network(const exchange::Communicator& all, const harness::Cores& cores, const std::string& stem) {
-  if (all.size() == 1) return "";
-  std::string text = measure_links(all, cores.hosts), name;
-  if (cores.is_oversubscribed) text += "# There were more ranks than cores, so these figures are unreliable.\n";
-  exchange::agree(all, [&] {
-    if (all.rank() == 0) name = write_network(stem, text);
+/// Collective. Writes measured links beside the result. Returns the file's name on rank 0, if there is one.
+std::string record_links(const Job& job, const std::string& stem, const std::string& kind, std::string text) {
+  if (text.empty()) return "";
+  if (job.cores.is_oversubscribed) text += "# There were more ranks than cores, so these figures are unreliable.\n";
+  std::string name;
+  exchange::agree(job.all, [&] {
+    if (job.all.rank() == 0) name = write_links(stem, kind, text);
   });
   return name;
 }
@@ -299,8 +299,13 @@ bool run(const CommandLine& line, const exchange::Communicator& all, const std::
   drop_unavailable_transports(plan, job);
 
   harness::Columns attributes = describe(all, job.cores, job.queue ? device::properties().name : "host", argv);
-  const std::string network = line.out.empty() ? "" : record_network(all, job.cores, line.out);
+  std::string network, rank_links;
+  if (!line.out.empty() && all.size() > 1) {
+    network = record_links(job, line.out, "network", measure_links(all, job.cores.hosts));
+    rank_links = record_links(job, line.out, "rank_links", measure_rank_links(all, job.cores.hosts));
+  }
   attributes.emplace_back("network", network);
+  attributes.emplace_back("rank_links", rank_links);
   attributes.emplace_back("dropped", fmt::format("{}", fmt::join(plan.dropped, "; ")));
   std::unique_ptr<harness::Results> results;
   exchange::agree(all, [&] {

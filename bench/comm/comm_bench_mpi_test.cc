@@ -62,6 +62,34 @@ TEST(Links, EveryPairOfHostsMeetsOnceAndNoHostTwiceInARound) {
   }
 }
 
+TEST(Links, EveryRankMeetsTwoRanksOfOtherHostsAndNoHostTwiceInARound) {
+  for (const std::string layout : {"aaaabbbb", "aabb", "abcabcabc", "aabbccdd", "aaabbcde", "aaaabbbbccccddddeeee"}) {
+    std::vector<std::string> hosts;
+    for (const char host : layout) hosts.emplace_back(1, host);
+    std::map<int, std::set<int>> peers;
+    const auto rounds = schedule_rank_pairs(hosts);
+    for (const std::vector<RankPair>& round : rounds) {
+      std::set<char> busy;
+      for (const auto& [a, b] : round) {
+        EXPECT_TRUE(busy.insert(layout[a]).second && busy.insert(layout[b]).second) << layout;
+        EXPECT_TRUE(peers[a].insert(b).second && peers[b].insert(a).second) << layout;
+      }
+    }
+    for (int rank = 0; rank < std::ssize(layout); ++rank) EXPECT_GE(peers[rank].size(), 2) << layout << " " << rank;
+    EXPECT_LE(std::ssize(rounds), 3 * std::ranges::count(layout, 'a')) << layout;
+  }
+  EXPECT_TRUE(schedule_rank_pairs({"a", "a"}).empty());
+  EXPECT_TRUE(schedule_rank_pairs({"a", "b", "c"}).empty());
+}
+
+TEST(Links, RanksAreNamedByHostAndLocalRank) {
+  if (all().size() != 5) return;
+  const std::string text = measure_rank_links(all(), {"c", "a", "c", "a", "a"});
+  const std::string rows = std::regex_replace(text, std::regex(R"(,[\d.]+us,[\d.]+Mbit/s\n)"), " ");
+  EXPECT_EQ(rows, "from,to,latency,bandwidth\nc:0,a:0 c:0,a:1 c:0,a:2 a:0,c:1 c:1,a:1 c:1,a:2 ");
+  EXPECT_EQ(text.find(",0.000"), std::string::npos) << text;
+}
+
 /// A link on which every message also takes a round trip. The first one of each size starts slowly.
 struct SimulatedLink {
   double latency, bandwidth;

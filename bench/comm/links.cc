@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <limits>
+#include <set>
 #include <span>
 
 #include "base/partial_file.h"
@@ -77,6 +78,36 @@ std::vector<std::string> site_names(std::vector<std::string> hosts) {
   return hosts;
 }
 
+/// Collective. Measures the pairs of each round at the same time. Returns a table with the `names` of their ranks.
+std::string measure_rounds(const exchange::Communicator& all, const std::vector<std::vector<RankPair>>& rounds,
+                           const std::vector<std::string>& names) {
+  std::vector<std::pair<RankPair, topology::Link>> links;
+  for (const std::vector<RankPair>& pairs : rounds) {
+    if (pairs.empty()) continue;
+    int own = MPI_UNDEFINED;
+    for (std::size_t k = 0; k < pairs.size(); ++k)
+      if (pairs[k].first == all.rank() || pairs[k].second == all.rank()) own = static_cast<int>(k);
+    std::vector<double> measurements(2 * pairs.size());  // [pair][latency, bandwidth]
+    run_in_groups(all, own, [&](const exchange::Communicator& pair) {
+      const topology::Link link = measure_link(pair);
+      measurements[2 * static_cast<std::size_t>(own)] = link.latency;
+      measurements[2 * static_cast<std::size_t>(own) + 1] = link.bandwidth;
+    });
+    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, measurements.data(), static_cast<int>(measurements.size()), MPI_DOUBLE,
+                           MPI_MAX, all.handle()));
+    for (std::size_t k = 0; k < pairs.size(); ++k)
+      links.push_back({pairs[k], {measurements[2 * k], measurements[2 * k + 1]}});
+  }
+  // The row order determines the site order, unless the site names are numbered.
+  std::ranges::sort(links, {}, [](const auto& each) { return each.first; });
+
+  std::string text = "from,to,latency,bandwidth\n";
+  for (const auto& [pair, link] : links)
+    text += fmt::format("{},{},{:.3f}us,{:.3f}Mbit/s\n", names[static_cast<std::size_t>(pair.first)],
+                        names[static_cast<std::size_t>(pair.second)], link.latency * 1e6, link.bandwidth * 8e-6);
+  return text;
+}
+
 }  // namespace
 
 std::vector<std::vector<int>> ranks_by_host(const std::vector<std::string>& hosts) {
@@ -132,39 +163,45 @@ std::vector<std::vector<RankPair>> schedule_pairs(const std::vector<std::string>
 }
 
 std::string measure_links(const exchange::Communicator& all, const std::vector<std::string>& hosts) {
-  std::vector<std::pair<RankPair, topology::Link>> links;
-  for (const std::vector<RankPair>& pairs : schedule_pairs(hosts)) {
-    if (pairs.empty()) continue;
-    int own = MPI_UNDEFINED;
-    for (std::size_t k = 0; k < pairs.size(); ++k)
-      if (pairs[k].first == all.rank() || pairs[k].second == all.rank()) own = static_cast<int>(k);
-    std::vector<double> measurements(2 * pairs.size());  // [pair][latency, bandwidth]
-    run_in_groups(all, own, [&](const exchange::Communicator& pair) {
-      const topology::Link link = measure_link(pair);
-      measurements[2 * static_cast<std::size_t>(own)] = link.latency;
-      measurements[2 * static_cast<std::size_t>(own) + 1] = link.bandwidth;
-    });
-    MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, measurements.data(), static_cast<int>(measurements.size()), MPI_DOUBLE,
-                           MPI_MAX, all.handle()));
-    for (std::size_t k = 0; k < pairs.size(); ++k)
-      links.push_back({pairs[k], {measurements[2 * k], measurements[2 * k + 1]}});
-  }
-  // The row order determines the site order, unless the site names are numbered.
-  std::ranges::sort(links, {}, [](const auto& each) { return each.first; });
-
-  const std::vector<std::string> sites = site_names(hosts);
-  std::string text = "from,to,latency,bandwidth\n";
-  for (const auto& [pair, link] : links)
-    text += fmt::format("{},{},{:.3f}us,{:.3f}Mbit/s\n", sites[static_cast<std::size_t>(pair.first)],
-                        sites[static_cast<std::size_t>(pair.second)], link.latency * 1e6, link.bandwidth * 8e-6);
-  return text;
+  return measure_rounds(all, schedule_pairs(hosts), site_names(hosts));
 }
 
-std::string write_network(const std::string& stem, const std::string& text) {
+std::vector<std::vector<RankPair>> schedule_rank_pairs(const std::vector<std::string>& hosts) {
+  const std::vector<std::vector<int>> ranks = ranks_by_host(hosts);
+  if (ranks.size() == 1 || ranks.size() == hosts.size()) return {};
+  constexpr std::size_t kPhases = 3;  // even hosts start their pairs, then odd ones, then the last of an odd number
+  std::vector<std::vector<RankPair>> rounds(kPhases * hosts.size());
+  std::set<RankPair> scheduled;
+  for (std::size_t host = 0; host < ranks.size(); ++host) {
+    const std::vector<int>& own = ranks[host];
+    const std::vector<int>& next = ranks[(host + 1) % ranks.size()];
+    const std::size_t phase = host + 1 == ranks.size() && host % 2 == 0 ? 2 : host % 2;
+    // Two hosts meet twice. The second peer is in the other half, since adjacent ranks may share an adapter.
+    const std::size_t shift = ranks.size() == 2 && host == 1 ? next.size() / 2 : 0;
+    for (std::size_t k = 0; k < std::max(own.size(), next.size()); ++k) {
+      const RankPair pair = std::minmax(own[k % own.size()], next[(k + shift) % next.size()]);
+      if (scheduled.insert(pair).second) rounds[kPhases * k + phase].push_back(pair);
+    }
+  }
+  std::erase_if(rounds, [](const std::vector<RankPair>& pairs) { return pairs.empty(); });
+  return rounds;
+}
+
+std::string measure_rank_links(const exchange::Communicator& all, const std::vector<std::string>& hosts) {
+  const std::vector<std::vector<RankPair>> rounds = schedule_rank_pairs(hosts);
+  if (rounds.empty()) return "";
+  std::vector<std::string> names = hosts;
+  for (const std::vector<int>& ranks : ranks_by_host(hosts))
+    for (std::size_t local = 0; local < ranks.size(); ++local)
+      names[static_cast<std::size_t>(ranks[local])] += fmt::format(":{}", local);
+  return measure_rounds(all, rounds, names);
+}
+
+std::string write_links(const std::string& stem, const std::string& kind, const std::string& text) {
   std::error_code ignored;  // writing the file fails then
   std::filesystem::create_directories(std::filesystem::absolute(stem).parent_path(), ignored);
   for (int number = 1;; ++number) {
-    const std::string path = number == 1 ? stem + ".network.csv" : fmt::format("{}.network-{}.csv", stem, number);
+    const std::string path = fmt::format("{}.{}{}.csv", stem, kind, number == 1 ? "" : fmt::format("-{}", number));
     if (write_new_file(path, text)) return std::filesystem::path(path).filename();
   }
 }

@@ -33,8 +33,17 @@ std::vector<std::vector<RankPair>> schedule_pairs(const std::vector<std::string>
 /// with one site per host.
 std::string measure_links(const exchange::Communicator& all, const std::vector<std::string>& hosts);
 
-/// Writes STEM.network.csv, or STEM.network-2.csv and so on if that exists: a case may name it by its hash.
+/// Returns rounds of pairs in which every rank meets a rank of the previous and of the next host, or two ranks of the
+/// only other host. A rank's own adapter is slow if both links are. A host occurs at most once in a round.
+/// There are no rounds unless there are several hosts, and one has several ranks.
+std::vector<std::vector<RankPair>> schedule_rank_pairs(const std::vector<std::string>& hosts);
+
+/// Collective. Measures the links of those pairs, and returns them in the columns of a network file, or "" if there are
+/// none. Each end is HOST:LOCAL_RANK.
+std::string measure_rank_links(const exchange::Communicator& all, const std::vector<std::string>& hosts);
+
+/// Writes STEM.KIND.csv, or STEM.KIND-2.csv and so on if that exists: a case may name it by its hash.
 /// Returns the name without its folder.
-std::string write_network(const std::string& stem, const std::string& text);
+std::string write_links(const std::string& stem, const std::string& kind, const std::string& text);
 
 }  // namespace skewbench::bench_comm

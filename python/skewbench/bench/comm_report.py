@@ -14,11 +14,13 @@ from skewbench.report.layout import Block, time_text
 
 def findings(result: CommResult) -> list[str]:
     """Says whether compression pays, whether a link is slow, and whether the rows can be trusted."""
-    return [
+    texts = [
         codec_costs.finding(codec_costs.compute_costs(result)),
         host_links.finding(result, host_links.read(result)),
+        host_links.rank_finding(result),
         _trust_finding(result),
     ]
+    return [text for text in texts if text]
 
 
 def _trust_finding(result: CommResult) -> str:

@@ -41,6 +41,12 @@ class CommResult:
         name = self.facts.get("network")
         return self.path.parent / name if name else None
 
+    @property
+    def rank_links_file(self) -> Path | None:
+        """The file of each rank's links to other hosts, if the run wrote one."""
+        name = self.facts.get("rank_links")
+        return self.path.parent / name if name else None
+
 
 def find(sources: Iterable[str | Path]) -> list[Path]:
     """Returns the comm_bench results among files and folders, or none if there are also training runs."""

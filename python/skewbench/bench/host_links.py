@@ -1,8 +1,9 @@
-"""Is a link slow? Finds the outliers in the network file of a comm_bench result."""
+"""Is a link slow? Finds the outliers among the links that comm_bench has measured."""
 
 from __future__ import annotations
 
 import collections
+from pathlib import Path
 from statistics import median_high, median_low
 from typing import NamedTuple
 
@@ -18,7 +19,7 @@ MAX_LISTED = 10  # in the table
 
 
 class Link(NamedTuple):
-    """The link between two hosts."""
+    """The link between two hosts, or between two ranks that are named HOST:LOCAL_RANK."""
 
     hosts: tuple[str, ...]
     latency: float  # seconds, one way
@@ -36,11 +37,13 @@ class Link(NamedTuple):
 
 def read(result: CommResult) -> list[Link]:
     """Returns the links between different hosts, or none if there is no network file. Raises Error."""
-    path = result.network_file
+    return _read_file(result.network_file, result.is_noisy)
+
+
+def _read_file(path: Path | None, is_noisy: bool) -> list[Link]:
     if path is None or not path.is_file():
         return []
     links = []
-    is_noisy = result.is_noisy
     for line in path.read_text(encoding="utf-8", errors="replace").splitlines()[1:]:
         if not line or line.startswith("#"):
             continue
@@ -113,6 +116,25 @@ def finding(result: CommResult, links: list[Link]) -> str:
     slow_hosts = [host for host, own in by_host(slow).items() if len(own) == other_hosts]
     if slow_hosts:
         text += f" All links of {first_few(slow_hosts)} are slow."
+    return text
+
+
+def rank_finding(result: CommResult) -> str:
+    """Names the ranks whose links to other hosts are all slow. Returns "" if the run measured none. Raises Error."""
+    if result.rank_links_file is None:
+        return ""
+    links = _read_file(result.rank_links_file, result.is_noisy)
+    if not links:
+        return f"The links of each rank are unknown: {result.rank_links_file.name} is not beside the result."
+    ranks, slow = by_host(links), slow_links(links)
+    typical = f"A typical link between ranks has {reference(links).description}."
+    if not slow:
+        return f"None of the {len(ranks)} ranks has a slow link to another host. {typical}"
+    names = first_few(f"{link.name} ({link.description})" for link in slow)
+    text = f"Slow links between ranks, as HOST:LOCAL_RANK: {names}. {typical}"
+    suspects = [rank for rank, own in by_host(slow).items() if len(own) == len(ranks[rank]) > 1]
+    if suspects:
+        text += f" Check the network adapter of {first_few(suspects)}, whose links are all slow."
     return text
 
 

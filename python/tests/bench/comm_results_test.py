@@ -259,6 +259,22 @@ def test_outlying_links_are_named(tmp_path, hosts, special, expected):
     assert expected in host_links.finding(result, host_links.read(result))
 
 
+@pytest.mark.parametrize(
+    "slow_ranks, expected",
+    [
+        ([], "None of the 8 ranks has a slow link"),
+        (["b:3"], "Check the network adapter of b:3, whose"),
+        (["a:2", "a:3"], "Check the network adapter of a:2, a:3, whose"),
+    ],
+)
+def test_the_rank_with_a_bad_adapter_is_named(tmp_path, slow_ranks, expected):
+    pairs = [(f"a:{rank}", f"b:{(rank + shift) % 4}") for rank in range(4) for shift in (0, 2)]
+    lines = [f"{a},{b},20us,{10 if {a, b} & set(slow_ranks) else 100}Mbit/s" for a, b in pairs]
+    (tmp_path / "comm.rank_links.csv").write_text("\n".join(["from,to,latency,bandwidth", *lines]))
+    result = comm_results.read(write(tmp_path / "comm.h5", codec_rows(), rank_links="comm.rank_links.csv"))
+    assert expected in " ".join(comm_report.findings(result))
+
+
 def test_a_disturbed_run_blames_no_link_for_its_latency(tmp_path):
     result = comm_results.read(write_with_links(tmp_path, "abcd", {"ac": "600us,100Mbit/s", "bd": "20us,10Mbit/s"}))
     result.rows[0].update(verdict="NOISY", reason="busy")
