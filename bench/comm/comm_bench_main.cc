@@ -30,6 +30,8 @@
 #include "bench/comm/measure.h"
 #include "bench/comm/plan.h"
 #include "bench/harness/environment.h"
+#include "bench/harness/gpu_affinity.h"
+#include "kernels/device/ipc.h"
 #include "kernels/device/queue.h"
 
 namespace skewbench::bench_comm {
@@ -235,6 +237,7 @@ void print_heading(const harness::Columns& attributes, const Plan& plan) {
   print_comment(
       fmt::format("{}, {} cores; {}", text("cpu"), text("cores"), text("mpi").substr(0, text("mpi").find(','))));
   print_comment(fmt::format("ranks on {}; vectors on: {}", text("placement"), text("device")));
+  if (!text("gpu_affinity").empty()) print_comment("warning: " + text("gpu_affinity"));
   if (const double latency = std::get<double>(known.at("latency_s")); latency > 0)
     print_comment(fmt::format("from the first rank to the last: latency {}, bandwidth {}",
                               quantity_text(latency, kTimes),
@@ -306,6 +309,9 @@ bool run(const CommandLine& line, const exchange::Communicator& all, const std::
   }
   attributes.emplace_back("network", network);
   attributes.emplace_back("rank_links", rank_links);
+  const exchange::PropertiesByRank gpus = exchange::gather_properties(
+      all, [&] { return job.queue ? harness::gpu_affinity(device::pci_bus_id()) : exchange::Properties(); });
+  attributes.emplace_back("gpu_affinity", harness::gpu_affinity_warning(gpus));
   attributes.emplace_back("dropped", fmt::format("{}", fmt::join(plan.dropped, "; ")));
   std::unique_ptr<harness::Results> results;
   exchange::agree(all, [&] {

@@ -4,15 +4,41 @@
 
 #include <gtest/gtest.h>
 #include <sched.h>
+#include <unistd.h>
 
 #include <cstdlib>
+#include <filesystem>
+#include <fstream>
 #include <map>
 #include <sstream>
 
 #include "base/partial_file.h"
+#include "bench/harness/gpu_affinity.h"
 #include "comm/exchange/testing/mpi_test_main.h"
 
 namespace skewbench::harness::environment_mpi_test {
+
+TEST(GpuAffinity, OnlyRanksWithoutACpuOfTheirGpuAreReported) {
+  const exchange::Communicator& communicator = *exchange::test_communicator();
+  const std::filesystem::path devices = fmt::format("{}/devices-{}", testing::TempDir(), getpid());
+  for (const auto& [id, cpus] : {std::pair{"0000:01:00.0", "8000,0-7999"}, {"0000:81:00.0", "8000-8015,8100"}}) {
+    std::filesystem::create_directories(devices / id);
+    std::ofstream(devices / id / "local_cpulist") << cpus << "\n";
+    std::ofstream(devices / id / "numa_node") << "1\n";
+  }
+  const int last = communicator.size() - 1;
+  const auto warning = [&](const char* last_gpu) {
+    const char* const gpu = communicator.rank() == last ? last_gpu : "0000:01:00";
+    return gpu_affinity_warning(exchange::gather_properties(communicator, [&] { return gpu_affinity(gpu, devices); }));
+  };
+  EXPECT_EQ(warning("0000:01:00"), "");
+  EXPECT_EQ(warning("0000:ff:00"), "") << "its NUMA node is unknown";
+  const std::string expected =
+      fmt::format(": {0} (1 of {1}); rank {0} on {2} has GPU 0000:81:00 on NUMA node 1, with CPUs 8000-8015,8100;",
+                  last, communicator.size(), host_name());
+  EXPECT_PRED_FORMAT2(testing::IsSubstring, expected, warning("0000:81:00"));
+  std::filesystem::remove_all(devices);
+}
 
 TEST(Environment, CoresAreTheUnionOfWhatTheRanksMayUse) {
   const exchange::Communicator& communicator = *exchange::test_communicator();

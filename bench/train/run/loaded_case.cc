@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "bench/harness/gpu_affinity.h"
 #include "bench/train/io/build_hash.h"
 #include "bench/train/io/checkpoint.h"
 #include "bench/train/io/topology_facts.h"
@@ -15,6 +16,7 @@
 #include "comm/all_reduce/encoded_plan.h"
 #include "comm/exchange/reordering.h"
 #include "kernels/device/device.h"
+#include "kernels/device/ipc.h"
 #include "kernels/products/dnnl_version.h"
 #include "partitions/datasets/data_warnings.h"
 
@@ -140,6 +142,7 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
   const exchange::PropertiesByRank all = exchange::gather_in_world_order(communicator, [&] {
     exchange::Properties properties = harness::core_properties(communicator.host(), settings.threads);
     properties.insert(own.begin(), own.end());
+    if (trainer.queue()) properties.merge(harness::gpu_affinity(device::pci_bus_id()));
     if (data.python) properties["initial"] = std::to_string(data.python->initial_checksum());
     note = check_samples_per_step(*this);
     if (communicator.rank() == 0) {
@@ -151,6 +154,8 @@ LoadedCase<T>::LoadedCase(const Settings& checked, const std::string& result_pat
   cores = harness::cores_from(all);
   platform = compare_platforms(own, all);
   if (const std::string order = rank_order_text(all); !order.empty()) platform.facts.emplace_back("rank_order", order);
+  gpu_affinity = harness::gpu_affinity_warning(all);
+  if (!gpu_affinity.empty()) platform.facts.emplace_back("gpu_affinity", gpu_affinity);
   has_checkpoints = all.contains("checkpoints");
   warning = joined_warnings(settings, data, platform, codec_traffic_warning(*this));
   if (data.python) require_same_task(settings, all.at("initial"), "initial parameters");

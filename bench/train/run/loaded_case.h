@@ -30,6 +30,7 @@ struct LoadedCase {
   Platform platform;
   bool has_checkpoints = false;  ///< rank 0 has found checkpoint_files()
   std::string warning;           ///< about the data, the options and the platform, in one line
+  std::string gpu_affinity;      ///< names the ranks that are far from their GPUs; usually empty
   std::string note;              ///< about a batch that is large for the data; usually empty
   std::string preflight_report;
   TextPairs topology_texts;  ///< on rank 0

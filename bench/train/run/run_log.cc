@@ -61,6 +61,7 @@ void log_header(Progress& progress, const LoadedCase<T>& run, const std::string&
   if (!settings.initial_model.empty())
     progress.log("all workers start from the averaged model of " + settings.initial_model);
   if (!run.warning.empty()) progress.log("WARNING: " + run.warning);
+  if (!run.gpu_affinity.empty()) progress.log("WARNING: " + run.gpu_affinity);
   if (!run.note.empty()) progress.log("NOTE: " + run.note);
   if (run.data.python)
     for (const std::string& note : run.data.python->notes()) progress.log("NOTE: " + note);

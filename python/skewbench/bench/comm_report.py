@@ -33,6 +33,8 @@ def _trust_finding(result: CommResult) -> str:
         sentences.append("The benchmark has not finished, so later rows are missing.")
     if result.facts.get("dropped"):
         sentences.append(f"Impossible combinations were dropped: {result.facts['dropped']}.")
+    if result.facts.get("gpu_affinity"):
+        sentences.append(f"There were {result.facts['gpu_affinity']}.")
     if len(verified) < len(timed):
         sentences.append(f"UNVERIFIED: {len(timed) - len(verified)} (their codec has no reference).")
     others = collections.Counter(row["verdict"] for row in rows if not has_times(row))

@@ -275,6 +275,11 @@ def test_the_rank_with_a_bad_adapter_is_named(tmp_path, slow_ranks, expected):
     assert expected in " ".join(comm_report.findings(result))
 
 
+def test_the_report_repeats_that_ranks_were_far_from_their_gpus(tmp_path):
+    result = comm_results.read(write(tmp_path / "comm.h5", codec_rows(), gpu_affinity="ranks on another NUMA node"))
+    assert "There were ranks on another NUMA node." in comm_report.findings(result)[-1]
+
+
 def test_a_disturbed_run_blames_no_link_for_its_latency(tmp_path):
     result = comm_results.read(write_with_links(tmp_path, "abcd", {"ac": "600us,100Mbit/s", "bd": "20us,10Mbit/s"}))
     result.rows[0].update(verdict="NOISY", reason="busy")
