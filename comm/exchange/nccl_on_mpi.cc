@@ -4,12 +4,14 @@
 // A group synchronises its stream, copies to the host and communicates. The copies back are only queued,
 // so a stream that does not wait for them reads stale data. A communicator must contain either all MPI ranks or one.
 //
-// SKEWBENCH_NCCL_FAULT injects a fault: init_error or round_error on rank 1; init_hang or stream_hang on all ranks.
+// SKEWBENCH_NCCL_FAULT injects a list of faults: init_error or round_error on rank 1; init_hang, stream_hang or
+// abort_hang on all ranks. With late_error, rank 1 has an asynchronous error once its stream hangs.
 #include <cuda_runtime_api.h>
 #include <mpi.h>
 #include <nccl.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -38,14 +40,16 @@ struct Operation {
 
 int depth = 0;
 std::vector<Operation> group;
+std::atomic<bool> is_hanging = false;
 
 bool has_fault(const char* name) {
   const char* const fault = std::getenv("SKEWBENCH_NCCL_FAULT");
-  return fault && std::strcmp(fault, name) == 0;
+  return fault && std::strstr(fault, name);
 }
 
 /// Keeps using some processor time, like a wait in CUDA.
 void hang(void*) {
+  is_hanging = true;
   while (true) usleep(1000);
 }
 
@@ -134,6 +138,7 @@ ncclResult_t ncclCommDestroy(ncclComm_t comm) {
 }
 
 ncclResult_t ncclCommAbort(ncclComm_t comm) {  // MPI_Comm_free would wait for the others
+  if (has_fault("abort_hang")) hang(nullptr);
   delete comm;
   return ncclSuccess;
 }
@@ -158,7 +163,8 @@ const char* ncclGetErrorString(ncclResult_t result) {
 const char* ncclGetLastError(ncclComm_t) { return ""; }
 
 ncclResult_t ncclCommGetAsyncError(ncclComm_t comm, ncclResult_t* error) {
-  *error = has_fault("round_error") && comm->rank == 1 ? ncclRemoteError : ncclSuccess;
+  const bool has_error = has_fault("round_error") || (has_fault("late_error") && is_hanging);
+  *error = has_error && comm->rank == 1 ? ncclRemoteError : ncclSuccess;
   return ncclSuccess;
 }
 

@@ -5,10 +5,16 @@
 #include <cuda_runtime_api.h>
 #include <nccl.h>
 
+#include <cerrno>
+#include <chrono>
 #include <exception>
+#include <future>
+#include <optional>
 #include <stdexcept>
+#include <thread>
 #include <utility>
 
+#include "comm/exchange/reordering.h"
 #include "kernels/device/ipc.h"
 #include "kernels/device/queue.h"
 
@@ -31,6 +37,17 @@ struct PendingWork {
   PendingWork& operator=(const PendingWork&) = delete;
 };
 
+/// ncclCommAbort stops NCCL's kernels, but may then wait until all other ranks have called it too.
+/// So it gets a thread and a few seconds, after which the caller's error can still end the run.
+void abort_without_hanging(ncclComm_t comm) {
+  constexpr std::chrono::seconds kLimit(5);
+  const InMpi call("ncclCommAbort");
+  std::packaged_task<ncclResult_t()> abort([comm] { return ncclCommAbort(comm); });
+  const std::future<ncclResult_t> result = abort.get_future();
+  std::thread(std::move(abort)).detach();
+  result.wait_for(kLimit);
+}
+
 class NcclTransport : public Transport {
  public:
   NcclTransport(const Communicator& communicator, Memory memory)
@@ -40,11 +57,18 @@ class NcclTransport : public Transport {
     if (communicator.rank() == 0) NCCL_CALL(ncclGetUniqueId(&id));
     MPI_CALL(MPI_Bcast(&id, sizeof id, MPI_BYTE, 0, communicator.handle()));
     NCCL_CALL(ncclCommInitRank(&comm_, communicator.size(), id, communicator.rank()));
+    poll_.emplace([this] { return asynchronous_error(); });
   }
   // Abort during stack unwinding, because the other ranks may never respond.
   ~NcclTransport() override {
-    const InMpi call("ncclCommDestroy");
-    if (comm_) (void)(std::uncaught_exceptions() == exceptions_ ? ncclCommDestroy(comm_) : ncclCommAbort(comm_));
+    poll_.reset();
+    if (!comm_) return;
+    if (std::uncaught_exceptions() == exceptions_) {
+      const InMpi call("ncclCommDestroy");
+      (void)ncclCommDestroy(comm_);
+    } else {
+      abort_without_hanging(comm_);
+    }
   }
 
   std::string name() const override {
@@ -107,13 +131,28 @@ class NcclTransport : public Transport {
   /// NCCL may fail on this rank alone. So this throws no Error, which callers may take to be the same on all ranks.
   void check(ncclResult_t result, std::string_view call) {
     if (result == ncclSuccess) return;
+    const std::string text = describe(result, call);
+    if (!comm_) throw std::runtime_error(text);
+    fmt::print(stderr, "{}: rank {}: {}\n", program_invocation_short_name, world_rank(), text);
+    poll_.reset();
+    // Otherwise, freeing device memory on the way to main() would wait for NCCL's kernels.
+    abort_without_hanging(std::exchange(comm_, nullptr));
+    in_flight_ = nullptr;
+    throw std::runtime_error(fmt::format("NCCL was aborted after an error: {}", ncclGetErrorString(result)));
+  }
+
+  std::string describe(ncclResult_t result, std::string_view call) const {
     std::string text = fmt::format("{} failed: {}", call.substr(0, call.find('(')), ncclGetErrorString(result));
     if (const char* detail = ncclGetLastError(comm_); detail && *detail) text += fmt::format(": {}", detail);
     if (!error_context().empty()) text += ", " + error_context();
-    // Otherwise, freeing device memory on the way to main() would wait for NCCL's kernels.
-    if (comm_) (void)ncclCommAbort(std::exchange(comm_, nullptr));
-    in_flight_ = nullptr;
-    throw std::runtime_error(fmt::format("{} ({})", text, kNcclRemedies));
+    return fmt::format("{} ({})", text, kNcclRemedies);
+  }
+
+  /// Runs on the watchdog's thread. Like PyTorch's, it takes no lock, since the main thread may be stuck inside NCCL.
+  std::string asynchronous_error() {
+    ncclResult_t state = ncclSuccess;
+    if (ncclCommGetAsyncError(comm_, &state) != ncclSuccess || state == ncclSuccess) return "";
+    return describe(state, "NCCL's work on the GPU");
   }
 
   ncclComm_t comm_ = nullptr;
@@ -122,6 +161,7 @@ class NcclTransport : public Transport {
   device::OwnedStream stream_;
   device::Event ready_, done_;
   std::shared_ptr<PendingWork> in_flight_;  // set while work queued now might not see the messages
+  std::optional<ErrorPoll> poll_;           // only while comm_ is valid
 };
 
 }  // namespace

@@ -16,8 +16,10 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <tuple>
+#include <utility>
 
 #include "comm/exchange/progress_beacon.h"
 #include "kernels/device/host_wait.h"
@@ -106,7 +108,39 @@ std::string describe(const std::vector<PendingMessage>& missing) {
   return text;
 }
 
+std::mutex polls_mutex;
+std::set<const ErrorPoll*> error_polls;
+
+/// Unlike stdio, it takes no lock that the main thread may hold.
+void write_to_stderr(const std::string& text) {
+  if (write(STDERR_FILENO, text.data(), text.size()) < 0) {
+  }  // nowhere to report a failure
+}
+
+[[noreturn]] void exit_after_output(int code) {
+  // Open MPI's launcher drops unread output when the last rank exits.
+  std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  _exit(code);
+}
+
 }  // namespace
+
+ErrorPoll::ErrorPoll(std::function<std::string()> poll) : poll_(std::move(poll)) {
+  const std::lock_guard lock(polls_mutex);
+  error_polls.insert(this);
+}
+
+ErrorPoll::~ErrorPoll() {
+  const std::lock_guard lock(polls_mutex);
+  error_polls.erase(this);
+}
+
+std::string ErrorPoll::first_error() {
+  const std::lock_guard lock(polls_mutex);
+  for (const ErrorPoll* each : error_polls)
+    if (std::string error = each->poll_(); !error.empty()) return error;
+  return "";
+}
 
 void Activity::answer(std::vector<PendingMessage> missing) {
   const std::lock_guard lock(answer_mutex);
@@ -156,11 +190,24 @@ Watchdog::Snapshot Watchdog::sample(bool always_query, const Snapshot& last) con
   return snapshot;
 }
 
-void Watchdog::report(const Snapshot& snapshot, double seconds, bool is_timeout) const {
+std::string Watchdog::prefix() const {
   std::string text = fmt::format("{}: {}", program_invocation_short_name,
                                  rank < 0 ? "a rank during start-up" : fmt::format("rank {}", rank.load()));
   if (activity.step >= 0) text += fmt::format(", step {}", activity.step.load());
-  text += ": ";
+  return text + ": ";
+}
+
+/// The main thread cannot be told, and must not continue with messages that never arrived.
+void Watchdog::end_on_polled_error() const {
+  const std::string error = ErrorPoll::first_error();
+  if (error.empty()) return;
+  write_to_stderr(prefix() + error + "\n");
+  if (is_connected_) beacon_->send_failure(rank);
+  exit_after_output(1);
+}
+
+void Watchdog::report(const Snapshot& snapshot, double seconds, bool is_timeout) const {
+  std::string text = prefix();
   if (snapshot.is_waiting()) {
     text += snapshot.missing.empty() ? "waits for messages" : describe(snapshot.missing);
   } else if (snapshot.is_in_call()) {
@@ -175,15 +222,12 @@ void Watchdog::report(const Snapshot& snapshot, double seconds, bool is_timeout)
   if (snapshot.involves_nccl() && seconds > 0) text += fmt::format(" ({})", kNcclRemedies);
   if (seconds >= 1 || is_timeout) text += fmt::format(", for {:.3g} s", seconds);
   text += is_timeout ? ": timed out\n" : "\n";
-  if (write(STDERR_FILENO, text.data(), text.size()) < 0) {
-  }  // nowhere to report a failure
+  write_to_stderr(text);
 }
 
 void Watchdog::end(const Snapshot& snapshot, double seconds, int code) const {
   report(snapshot, seconds, code == kTimeoutExitCode);
-  // Open MPI's launcher drops unread output when the last rank exits.
-  std::this_thread::sleep_for(std::chrono::milliseconds(100));
-  _exit(code);
+  exit_after_output(code);
 }
 
 /// Reports at once, because a launcher that has lost a rank sends SIGKILL a second later.
@@ -212,6 +256,7 @@ void Watchdog::watch(clockid_t main_thread_clock) const {
       seconds = 0;
     else if (signal_number == 0)
       seconds += interval;
+    if (seconds > 0) end_on_polled_error();
     since_received = is_connected_ && beacon_->receive() ? 0 : since_received + interval;
     if (signal_number != 0) handle_signal(signal_number, snapshot, seconds);
     since_sent += interval;

@@ -13,6 +13,7 @@
 //
 // NCCL waits on the device, and can then block any CUDA call, even a kernel launch. So while NCCL has work pending,
 // a rank makes progress only if it enters or leaves such a wait or call, or a wait for the device.
+// For the same reason, it is the watchdog that polls NCCL's asynchronous errors while the main thread is stuck.
 //
 // The main thread publishes its state in atomics. On request, it lists its pending messages between two polls.
 #pragma once
@@ -22,7 +23,9 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <string>
 #include <thread>
 #include <vector>
 
@@ -96,6 +99,22 @@ void wait_until(IsDone is_done, ListPending missing) {
 /// where a handler's frame would overwrite other data.
 void block_signal(int number);
 
+/// While it exists, the watchdog calls `poll` whenever it finds the main thread stuck. `poll` must not block.
+/// If it returns an error message, the watchdog prints that and exits with 1.
+class ErrorPoll {
+ public:
+  explicit ErrorPoll(std::function<std::string()> poll);
+  ~ErrorPoll();
+  ErrorPoll(const ErrorPoll&) = delete;
+  ErrorPoll& operator=(const ErrorPoll&) = delete;
+
+  /// Calls all polls. Returns the first error message, or "".
+  static std::string first_error();
+
+ private:
+  const std::function<std::string()> poll_;
+};
+
 class ProgressBeacon;
 
 /// The watchdog thread. MpiSession owns the only instance in a process.
@@ -119,6 +138,8 @@ class Watchdog {
  private:
   struct Snapshot;
   Snapshot sample(bool always_query, const Snapshot& last) const;
+  std::string prefix() const;
+  void end_on_polled_error() const;
   void report(const Snapshot& snapshot, double seconds, bool is_timeout) const;
   void handle_signal(int number, const Snapshot& snapshot, double seconds) const;
   [[noreturn]] void end(const Snapshot& snapshot, double seconds, int code) const;

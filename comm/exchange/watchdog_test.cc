@@ -88,6 +88,19 @@ TEST(Watchdog, WithNcclPendingOnlyFinishedWaitsAreProgress) {
   EXPECT_EXIT(work_then_hang(), testing::ExitedWithCode(kTimeoutExitCode), "step 100: waits for NCCL on the GPU");
 }
 
+TEST(Watchdog, EndsAStuckRankOnAPolledError) {
+  const auto hang = [] {
+    Rank rank(0);
+    {
+      const ErrorPoll removed([] { return "a stale error"; });
+    }
+    const ErrorPoll healthy([] { return ""; }), failing([] { return "the link is down"; });
+    ++activity.pending_nccl;
+    sleep(20);
+  };
+  EXPECT_EXIT(hang(), testing::ExitedWithCode(1), "rank 1, step 412: the link is down\n$");
+}
+
 enum class Direction { in, out };
 
 /// Stays in one wait or MPI call for 2 s, while a TCP connection to another process carries `bytes` every 50 ms.

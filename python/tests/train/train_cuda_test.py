@@ -152,6 +152,9 @@ class Runs(CudaTest):
     [
         ("init_error", "", "rank 1: ncclCommInitRank failed"),
         ("round_error", "", "rank 1: a round of ncclSend and ncclRecv failed"),
+        ("round_error,abort_hang", "", "rank 1: a round of ncclSend and ncclRecv failed"),
+        ("stream_hang,late_error", "", "rank 1.*: NCCL's work on the GPU failed: remote process"),
+        ("stream_hang,late_error", "--algorithm all_reduce_sgd --all-reduce library", "NCCL's work on the GPU failed"),
         ("init_hang", "--timeout 4", "waits in ncclCommInitRank"),
         ("stream_hang", "--timeout 4", "waits for NCCL"),
         ("stream_hang", "--timeout 4 --algorithm all_reduce_sgd --all-reduce library", "waits for NCCL"),
@@ -162,6 +165,7 @@ def test_a_fault_in_nccl_ends_the_run_and_names_the_remedies(fault, options, exp
     command = mpi_launcher.find_launcher(CudaTest.program).start(program, 2, bind=False)
     code, output = capture(command, env=launch.environment() | UNCHECKED | {"SKEWBENCH_NCCL_FAULT": fault})
     assert code != 0
+    assert ("timed out" in output) == ("--timeout" in options), output
     assert re.search(f"{expected}.*NCCL_DEBUG=WARN.*--exchange staged", output), output
 
 
