@@ -111,7 +111,7 @@ void avoid_network_transports([[maybe_unused]] int ranks) {
 #endif
 }
 
-/// Selects a GPU by the host-local rank that the launcher states, because asking MPI for it would be a collective.
+/// Selects a GPU by the host-local rank that the launcher states, since MPI_Init may set up the GPU that is selected.
 /// Programs select their GPU again later. That covers other launchers, and reports errors on all ranks together.
 void select_gpu_by_launcher() {
   // Slurm comes last, because the ranks of mpirun inherit the value of its daemon.
@@ -147,10 +147,10 @@ MpiSession::MpiSession(int* argc, char*** argv, double timeout, bool uses_gpu) :
   // Nothing uses shared file pointers. Open MPI's default makes a semaphore for them, which a killed rank can leave
   // locked. Without any component, MPI_File_open fails.
   setenv("OMPI_MCA_sharedfp", "lockedfile", /*overwrite=*/0);
+  if (uses_gpu) select_gpu_by_launcher();  // after setenv, which is unsafe once CUDA has started its threads
   int thread_level = MPI_THREAD_SINGLE;
   // There are other threads, but they never call MPI.
   MPI_CALL(MPI_Init_thread(argc, argv, MPI_THREAD_FUNNELED, &thread_level));
-  if (uses_gpu) select_gpu_by_launcher();
   REQUIRE(thread_level >= MPI_THREAD_FUNNELED,
           "this MPI library was built without threads, but MPI_THREAD_FUNNELED is needed");
   MPI_CALL(MPI_Comm_set_errhandler(MPI_COMM_WORLD, MPI_ERRORS_RETURN));

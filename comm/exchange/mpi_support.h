@@ -40,7 +40,7 @@ class Communicator;
 /// The exception has no message if the error is printed elsewhere.
 class MpiSession {
  public:
-  /// With `uses_gpu`, it selects this rank's GPU before any communication, as CUDA-aware MPI requires.
+  /// With `uses_gpu`, it selects this rank's GPU before MPI_Init, if the launcher states the local rank.
   MpiSession(int* argc, char*** argv, double timeout = kTimeout, bool uses_gpu = false);
   ~MpiSession();
   MpiSession(const MpiSession&) = delete;

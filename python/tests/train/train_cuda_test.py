@@ -170,6 +170,17 @@ def test_a_fault_in_nccl_ends_the_run_and_names_the_remedies(fault, options, exp
 
 
 @pytest.mark.cuda
+def test_the_gpu_is_selected_before_mpi_starts(tmp_path):
+    """The first call of CUDA rejects the emulator's setting, and MPI_Init would reject that of Open MPI."""
+    if mpi_launcher.mpi_library(CudaTest.program) != mpi_launcher.OPENMPI:
+        pytest.skip("needs Open MPI")
+    broken = launch.environment() | {"SKEWBENCH_CUDA_ORDER": "sideways", "OMPI_MCA_pml": "none"}
+    command = [CudaTest.program, *words(SMALL), "--out", tmp_path / "x.h5"]
+    assert "sideways" in capture(command, env=broken | {"SLURM_LOCALID": "1"})[1]
+    assert "sideways" not in capture(command, env=broken)[1]
+
+
+@pytest.mark.cuda
 class Refusals(CudaTest):
     def test_no_device(self):
         self.refuse("--device cuda: there is no CUDA device", {}, SKEWBENCH_CUDA_DEVICES="0")
