@@ -39,6 +39,22 @@ int parse_count(const std::string& text, char letter, const std::string& name) {
   return static_cast<int>(std::clamp<int64_t>(parse_integer(text.substr(1), name), 0, 1 << 30));
 }
 
+struct GroupedOperation {
+  std::string operation;
+  int group_size = 1;
+};
+
+/// "gossip:int8:group=4" -> "gossip:int8" and 4. The group of an all-reduce is a parameter of its codec, and stays.
+GroupedOperation split_group(const std::string& operation) {
+  constexpr std::string_view kKey = ":group=";
+  const std::size_t at = operation.find(kKey);
+  if (at == std::string::npos || !find_operation(operation).supports_groups) return {operation};
+  const int64_t size = parse_integer(operation.substr(at + kKey.size()), "the group of " + operation);
+  REQUIRE(size >= 1 && size <= topology::kMaxWorkers, "a group has 1 to {} workers, not {}", topology::kMaxWorkers,
+          size);
+  return {operation.substr(0, at), static_cast<int>(size)};
+}
+
 /// A lower bound on the number of vectors that this rank keeps in host memory.
 int64_t min_host_vectors(const Case& config, const exchange::Placement& placement, const topology::Graph& graph) {
   const OperationEntry& entry = find_operation(config.operation);
@@ -66,6 +82,12 @@ bool Case::differs_only_in_size(Case other) const {
   return other == *this;
 }
 
+bool Case::has_codec() const { return split_argument(split_group(operation).operation).has_argument; }
+
+codec::Choice Case::codec() const { return codec::Choice(split_argument(split_group(operation).operation).argument); }
+
+int Case::group_size() const { return split_group(operation).group_size; }
+
 std::string Case::name() const {
   std::string size = size_text(bytes);
   std::erase(size, ' ');
@@ -74,8 +96,9 @@ std::string Case::name() const {
 
 topology::Topology Case::make_topology() const {
   const std::size_t at = topology.rfind('@');
-  return at == std::string::npos ? topology::make_topology(topology, workers)
-                                 : topology::make_topology(graph_name(), workers, topology.substr(at + 1));
+  return at == std::string::npos
+             ? topology::make_grouped_topology(topology, workers, group_size())
+             : topology::make_grouped_topology(graph_name(), workers, group_size(), topology.substr(at + 1));
 }
 
 std::string graph_checksum(const topology::Topology& topology) {

@@ -19,7 +19,7 @@ struct Case {
   int workers = 1, ranks = 1;
   std::string memory = "host";       ///< or device
   std::string transport = "auto";    ///< from exchange::list_transports(), or kBaseline
-  std::string operation = "gossip";  ///< NAME or NAME:CODEC, with a name from operation_table()
+  std::string operation = "gossip";  ///< NAME or NAME:CODEC, from operation_table(); gossip may add :group=G
   int64_t bytes = 1 << 20;           ///< size of a worker's vector
   int hosts = 1;                     ///< that its ranks are on; it depends on the job, so the name leaves it out
   bool may_reorder_ranks = true;     ///< not in the name either, so that `bench compare` can show the gain
@@ -30,8 +30,9 @@ struct Case {
   std::string name() const;
   bool is_baseline() const { return transport == kBaseline; }
   bool on_device() const { return memory == "device"; }
-  bool has_codec() const { return split_argument(operation).has_argument; }
-  codec::Choice codec() const { return codec::Choice(split_argument(operation).argument); }  ///< requires has_codec()
+  bool has_codec() const;
+  codec::Choice codec() const;  ///< requires has_codec()
+  int group_size() const;       ///< of gossip between groups; otherwise 1
   int64_t count() const { return bytes / 4; }
   std::string graph_name() const { return topology.substr(0, topology.rfind('@')); }  ///< without the weights
   topology::Topology make_topology() const;

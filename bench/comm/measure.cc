@@ -127,7 +127,7 @@ class Sampler {
     return std::accumulate(seconds.begin(), seconds.end(), 0.0) / rounds_per_sample();
   }
 
-  int rounds_per_sample() const { return std::lcm(fixture_.slots, fixture_.topology.period); }
+  int rounds_per_sample() const { return std::lcm(fixture_.slots, fixture_.topology.named().period); }
   int64_t rounds() const { return rounds_; }
   const std::string& mismatch() const { return mismatch_; }
 

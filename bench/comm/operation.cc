@@ -216,23 +216,26 @@ class EncodedGossipOperation : public EncodedOperation {
  public:
   explicit EncodedGossipOperation(CaseFixture& fixture)
       : EncodedOperation(fixture), gossip_(fixture.exchange, fixture.count) {
-    if (fixture.topology.period > 1) {
+    if (fixture.topology.named().period > 1) {
       gossip_.encode_as(encoding_);
       return;
     }
     gossip_.encode_differences_as(encoding_, /*initial=*/nullptr);
-    differences_.emplace(fixture.topology, encoding_);
+    differences_.emplace(fixture.topology.named(), encoding_);
   }
   void run(int64_t round, int slot) override { gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}); }
-  /// A worker's estimate and correction are read and written.
+  /// The estimate and correction of a worker, or of a group, are read and written.
   int64_t touched_bytes() const override {
-    return PeriodicOperation::touched_bytes() + (differences_ ? 4 * fixture_.local_bytes() : 0);
+    return PeriodicOperation::touched_bytes() +
+           (differences_ ? 4 * fixture_.local_bytes() / fixture_.topology.group_size : 0);
   }
 
  private:
   Vectors reference(int64_t round, const Vectors& x) override {
-    if (differences_) return differences_->step(x);
-    return gossip::encoded_gossip_ref<float>(fixture_.topology, round, encoding_, x);
+    return gossip::group_gossip_ref<float>(fixture_.topology.group_size, x, [&](const Vectors& means) {
+      if (differences_) return differences_->step(means);
+      return gossip::encoded_gossip_ref<float>(fixture_.topology.named(), round, encoding_, means);
+    });
   }
   gossip::Gossip<float> gossip_;
   std::optional<gossip::DifferenceGossipReference> differences_;
@@ -344,13 +347,14 @@ class CodecOperation : public PeriodicOperation {
 const std::vector<OperationEntry>& operation_table() {
   static const std::vector<OperationEntry> table = {
       {.name = "gossip",
-       .description = "Average with the neighbours; gossip:CODEC adds compression",
+       .description = "Average with the neighbours; also gossip[:CODEC][:group=G]",
        .make = make<GossipOperation>,
        .make_low_precision = make<EncodedGossipOperation>,
        .make_compressed = make<CodecOperation>,
        .baseline = gossip_baseline(),
        .graphs = Graphs::weighted,
        .supports_lanes = true,
+       .supports_groups = true,
        .min_workers = 4,  // a smaller ring is a complete graph
        .topologies = {"ring", "social_network"},
        .transports = {"auto", "neighbours"},
@@ -418,14 +422,17 @@ void require_compatible(const Case& each, const topology::Topology& topology) {
           each.codec().canonical_name());
   REQUIRE(entry.graphs != Graphs::complete || each.topology == "complete",
           "an all-reduce runs on the topology complete, not {}", each.topology);
-  REQUIRE(!each.has_codec() || !each.codec().needs_differences() || topology.period == 1,
+  REQUIRE(!each.has_codec() || !each.codec().needs_differences() || topology.named().period == 1,
           "{} sends differences, so it needs fixed neighbours, but they change on {}", each.operation, topology.name);
   if (entry.graphs == Graphs::weighted) topology.mixing(0);
   if (entry.graphs == Graphs::trees) relaysum::require_trees(topology);
   const bool is_compressed = each.has_codec() && !each.codec().is_low_precision();
   REQUIRE(topology.lanes == 1 || (entry.supports_lanes && !is_compressed),
           "{} sends whole vectors, but {} splits them over {} graphs", each.operation, topology.name, topology.lanes);
+  REQUIRE(topology.group_size == 1 || !is_compressed, "gossip between groups takes bf16, int8 or int4, not {}",
+          each.codec().canonical_name());
   if (!each.is_baseline()) return;
+  REQUIRE(topology.group_size == 1, "the baseline has no groups");
   REQUIRE(!each.has_codec(), "the baseline takes no codec");
   REQUIRE(entry.baseline.make, "{} has no baseline", entry.name);
   REQUIRE(topology.graphs.size() == 1, "the baseline needs a single graph, but {} has {}", topology.name,

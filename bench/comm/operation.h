@@ -59,9 +59,11 @@ class WeightedOperation : public PeriodicOperation {
 
  protected:
   Vectors reference(int64_t round, const Vectors& x) override {
-    Vectors mixed;
-    gossip::gossip_ref<float>(weighted_, round, x, mixed);
-    return mixed;
+    return gossip::group_gossip_ref<float>(weighted_.group_size, x, [&](const Vectors& means) {
+      Vectors mixed;
+      gossip::gossip_ref<float>(weighted_.named(), round, means, mixed);
+      return mixed;
+    });
   }
   const topology::Topology weighted_;
 };
@@ -101,8 +103,9 @@ struct OperationEntry {
   Baseline baseline{};
 
   Graphs graphs = Graphs::any;
-  bool supports_lanes = false;  ///< whether a topology may split the vector over several graphs
-  bool overlaps = false;        ///< whether a round computes for CaseFixture::compute_seconds
+  bool supports_lanes = false;   ///< whether a topology may split the vector over several graphs
+  bool supports_groups = false;  ///< whether it takes :group=G, so that the topology links groups of workers
+  bool overlaps = false;         ///< whether a round computes for CaseFixture::compute_seconds
   /// Its memory in vectors, so that a row that cannot fit is skipped.
   int vectors_per_worker = 2, vectors_per_edge = 0;
 

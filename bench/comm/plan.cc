@@ -90,7 +90,7 @@ std::vector<Block> selected_blocks(const Selection& selection) {
   std::vector<Block> blocks;
   for (const std::string& operation : given_or(selection.operations, {Case().operation})) {
     const OperationEntry& entry = find_operation(operation);
-    const Sizes& sizes = operation == entry.name ? kDefaultSizes : kCodecSizes;
+    const Sizes& sizes = Case{.operation = operation}.has_codec() ? kCodecSizes : kDefaultSizes;
     const bool takes_default = selection.topologies.empty() || entry.graphs == Graphs::complete;
     for (const std::string& topology : takes_default ? Names{entry.topologies.front()} : selection.topologies)
       blocks.push_back({operation, topology, entry.transports, sizes});
@@ -107,11 +107,15 @@ Names default_transports(const Block& block, const std::string& memory) {
 }
 
 /// Returns one worker per rank, unless the operation or the graph needs another number. A torus needs at least 3 x 3.
+/// With groups, the operation and the graph count those.
 int default_workers(Case config) {
-  if (const std::optional<int> fixed = topology::fixed_size(config.graph_name())) return *fixed;
-  constexpr int kMaxExtraWorkers = 16;
-  const int fewest = std::max(config.ranks, find_operation(config.operation).min_workers);
-  for (config.workers = fewest; config.workers <= fewest + kMaxExtraWorkers; ++config.workers) {
+  const int group = config.group_size();
+  if (const std::optional<int> fixed = topology::fixed_size(config.graph_name()))
+    return static_cast<int>(std::min<int64_t>(int64_t{*fixed} * group, topology::kMaxWorkers + 1));
+  constexpr int kMaxExtraNodes = 16;
+  const int fewest =
+      group * std::max(static_cast<int>(ceil_div(config.ranks, group)), find_operation(config.operation).min_workers);
+  for (config.workers = fewest; config.workers <= fewest + kMaxExtraNodes * group; config.workers += group) {
     try {
       config.make_topology();
       return config.workers;

@@ -363,7 +363,7 @@ Slice Exchange::received(int handle, int from, int to) const {
   REQUIRE(edge >= 0 && placement_.hosts(to),
           "rank {} reads a message {} -> {} on channel {}; the graph of round {} has no such edge to it", world_rank(),
           from, to, channel.spec.name, channel.round);
-  if (loses(from, to, channel.spec.lane, channel.round)) return {};
+  if (!channel.spec.is_reliable && loses(from, to, channel.spec.lane, channel.round)) return {};
   if (placement_.hosts(from)) return sent(channel, from, to);
   return channel.arrived[channel.plan->arrival(from, to)];
 }

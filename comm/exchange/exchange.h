@@ -40,6 +40,7 @@ struct Channel {
   Location location = Location::compute;  ///< compute: the exchange's memory; host: always host memory
   /// Allows other ranks to read the posted memory without a copy, until they call release().
   bool is_read_in_place = false;
+  bool is_reliable = false;  ///< Exchange::lose_messages() does not affect it
 };
 
 /// `count` elements of the channel's element size. data == nullptr: the message was lost.

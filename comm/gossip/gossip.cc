@@ -15,6 +15,10 @@ Gossip<T>::Gossip(exchange::Exchange& exchange, int64_t count, std::vector<topol
                   int64_t length)
     : exchange_(exchange), count_(count), length_(std::max(count, length)), weights_(std::move(weights)) {
   if (weights_.size() < exchange.topology().graphs.size()) exchange.topology().mixing(0);  // throws if it has none
+  const int group_size = exchange.topology().group_size;
+  for (int i = exchange.placement().first(); i < exchange.placement().last(); ++i)
+    if (i % group_size == 0) workers_.push_back(i);
+  if (group_size > 1) groups_.emplace(exchange, count_, length_);
 }
 
 template <class T>
@@ -28,7 +32,8 @@ void Gossip<T>::encode_as(const low_precision::Encoding& encoding) {
 template <class T>
 void Gossip<T>::encode_differences_as(const low_precision::Encoding& encoding, const T* initial) {
   const topology::Topology& topology = exchange_.topology();
-  REQUIRE(topology.period == 1, "gossip of differences needs fixed neighbours, but they change on {}", topology.name);
+  REQUIRE(topology.named().period == 1, "gossip of differences needs fixed neighbours, but they change on {}",
+          topology.name);
   REQUIRE(!is_absent_, "gossip of differences needs all workers in every round");
   encode_as(encoding);
   StateTable& state = exchange_.state();
@@ -40,7 +45,7 @@ void Gossip<T>::encode_differences_as(const low_precision::Encoding& encoding, c
     differences_.push_back({declare("estimate"), declare("correction")});
     if (!initial) continue;
     const mix::Input<T> strided{initial + lane, topology.lanes, 1};
-    for (int i = state.first(); i < state.last(); ++i) {
+    for (const int i : workers_) {
       T* const estimate = state.worker<T>(differences_[lane].estimate, i).data();
       mix::mix<T>(exchange_.memory(), {&strided, 1}, encodings_[lane].rounded(), estimate, 1);
     }
@@ -51,9 +56,24 @@ void Gossip<T>::encode_differences_as(const low_precision::Encoding& encoding, c
 template <class T>
 void Gossip<T>::average(const std::function<void(int)>& prepare, std::vector<Averaged<T>> vectors,
                         std::optional<int64_t> phase, exchange::VectorOf<double> number) {
-  const int64_t round_phase = phase.value_or(exchange_.rounds());
+  const int64_t round_phase = phase.value_or(exchange_.rounds() / exchange_.topology().stages());
+  if (groups_) {
+    REQUIRE(vectors.size() == 1 && !number && !is_absent_,
+            "gossip between groups takes one vector of every worker, and no number");
+    return average_groups(prepare, vectors[0], round_phase * exchange_.topology().stages());
+  }
   exchange_.overlap(
       round_phase, prepare, [&] { begin(round_phase, std::move(vectors), std::move(number)); }, [&] { end(); });
+}
+
+template <class T>
+void Gossip<T>::average_groups(const std::function<void(int)>& prepare, const Averaged<T>& vector, int64_t phase) {
+  Groups<T>& groups = groups_.value();
+  exchange_.overlap(
+      phase, prepare, [&] { groups.begin_mean(phase, vector.source, vector.destination); }, [&] { groups.end_mean(); });
+  begin(phase + 1, {{[&](int i) { return groups.mean(i); }, [&](int i) { return groups.result(i); }}}, nullptr);
+  end();
+  groups.broadcast(phase + 2);
 }
 
 /// Opens the channels that this round needs and earlier rounds did not.
@@ -69,14 +89,14 @@ void Gossip<T>::open_channels() {
       channel.element_bytes = 4;
       channel.bound = encodings_[lane].words();
       const int64_t words = exchange::budget_messages(exchange_, channel.bound);
-      for (int i = 0; i < exchange_.placement().local(); ++i) encoded_.emplace_back(exchange_.memory(), words);
+      for (std::size_t k = 0; k < workers_.size(); ++k) encoded_.emplace_back(exchange_.memory(), words);
     }
     if (is_absent_) {
       channel.addressing = exchange::Addressing::per_edge;
       channel.fixed_length = false;
     }
     channels_.push_back(exchange_.open(channel));
-    for (int i = 0; i < exchange_.placement().local(); ++i) packed_.emplace_back(exchange_.memory());
+    for (std::size_t k = 0; k < workers_.size(); ++k) packed_.emplace_back(exchange_.memory());
   }
   if (!number_ || number_channel_ >= 0) return;
   REQUIRE(lanes == 1, "push-sum needs a topology with one lane, but {} has {}", exchange_.topology().name, lanes);
@@ -90,17 +110,17 @@ template <class T>
 void Gossip<T>::post_vectors() {
   const int lanes = exchange_.topology().lanes;
   const exchange::Placement& placement = exchange_.placement();
-  auto packed = packed_.begin();
   for (int v = 0; v < std::ssize(vectors_); ++v)
     for (int lane = 0; lane < lanes; ++lane)
-      for (int i = placement.first(); i < placement.last(); ++i, ++packed) {
+      for (const int i : workers_) {
         const int64_t length = exchange::lane_length(count_, lane, lanes);
         const T* message = vectors_[static_cast<std::size_t>(v)].source(i) + lane;
         const auto is_remote = [&](int to) { return !placement.hosts(to); };
         if (lanes > 1 && std::ranges::any_of(exchange_.topology().graph(phase_, lane).out(i), is_remote)) {
           const mix::Input<T> strided{message, lanes, T(1)};
-          sums_.add({{&strided, 1}, length, packed->at_least(length), 1});
-          message = packed->data();
+          T* const packed = packed_[at_worker(at(v, lane), i)].at_least(length);
+          sums_.add({{&strided, 1}, length, packed, 1});
+          message = packed;
         }
         post(channels_[at(v, lane)], lane, i, {message, length});
       }
@@ -109,7 +129,7 @@ void Gossip<T>::post_vectors() {
 
 template <class T>
 Buffer<uint32_t>& Gossip<T>::encoded(int vector, int lane, int worker) {
-  return encoded_[at(vector, lane) * exchange_.placement().local() + (worker - exchange_.placement().first())];
+  return encoded_[at_worker(at(vector, lane), worker)];
 }
 
 /// Writes q_i and updates hat_i. The estimate of running statistics stays zero, so they are sent as they are.
@@ -137,7 +157,7 @@ template <class T>
 void Gossip<T>::encode_vectors(bool with_remote_receivers) {
   const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::encode);
   const int lanes = exchange_.topology().lanes;
-  for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i) {
+  for (const int i : workers_) {
     if (exchange_.crosses(phase_, i) != with_remote_receivers) continue;
     for (int v = 0; v < std::ssize(vectors_); ++v)
       for (int lane = 0; lane < lanes; ++lane) {
@@ -155,7 +175,7 @@ void Gossip<T>::post_encoded() {
   encode_vectors(/*with_remote_receivers=*/true);
   for (int v = 0; v < std::ssize(vectors_); ++v)
     for (int lane = 0; lane < exchange_.topology().lanes; ++lane)
-      for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
+      for (const int i : workers_)
         post(channels_[at(v, lane)], lane, i, {encoded(v, lane, i).data(), encodings_[lane].words()});
 }
 
@@ -248,9 +268,8 @@ mix::Input<T> Gossip<T>::input(int vector, int lane, int from, int to, int64_t b
 template <class T>
 void Gossip<T>::mix_vectors(int64_t begin, int64_t end) {
   const int lanes = exchange_.topology().lanes;
-  const exchange::Placement& placement = exchange_.placement();
   std::vector<mix::Input<T>> inputs;
-  for (int i = placement.first(); i < placement.last(); ++i)
+  for (const int i : workers_)
     for (int v = 0; v < std::ssize(vectors_); ++v)
       for (int lane = 0; lane < lanes; ++lane) {
         const int64_t length = std::min(end, exchange::lane_length(count_, lane, lanes)) - begin;
@@ -336,7 +355,7 @@ void Gossip<T>::place_outputs() {
   const int first = exchange_.placement().first(), last = exchange_.placement().last();
   outputs_.clear();
   for (const auto& [source, destination] : vectors_)
-    for (int i = first; i < last; ++i) {
+    for (const int i : workers_) {
       outputs_.add_input(source(i));
       outputs_.add(i, destination(i));
     }
@@ -346,7 +365,7 @@ void Gossip<T>::place_outputs() {
 
 template <class T>
 T* Gossip<T>::output(int vector, int worker) {
-  return outputs_[vector * exchange_.placement().local() + (worker - exchange_.placement().first())];
+  return outputs_[at_worker(vector, worker)];
 }
 
 template <class T>
@@ -365,7 +384,7 @@ void Gossip<T>::await_and_mix_encoded() {
   encode_vectors(/*with_remote_receivers=*/false);
   exchange_.end();
   const exchange::PhaseTimer timer(exchange_.meter(), exchange::Phase::decode);
-  for (int i = exchange_.placement().first(); i < exchange_.placement().last(); ++i)
+  for (const int i : workers_)
     for (int v = 0; v < std::ssize(vectors_); ++v)
       for (int lane = 0; lane < exchange_.topology().lanes; ++lane) mix_encoded(v, lane, i);
 }
@@ -380,8 +399,8 @@ void Gossip<T>::end() {
   const std::vector<double> numbers = number_ ? mixed_numbers() : std::vector<double>();
   exchange_.release();
   const exchange::Placement& placement = exchange_.placement();
-  for (int v = 0; v < std::ssize(vectors_); ++v)
-    for (int i = placement.first(); length_ > count_ && i < placement.last(); ++i)
+  for (int v = 0; length_ > count_ && v < std::ssize(vectors_); ++v)
+    for (const int i : workers_)
       exchange_.memory().copy(output(v, i) + count_, vectors_[v].source(i) + count_,
                               (length_ - count_) * static_cast<int64_t>(sizeof(T)));
   outputs_.require_disjoint();
@@ -391,6 +410,7 @@ void Gossip<T>::end() {
 
 template <class T>
 void Gossip<T>::run(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number) {
+  if (groups_) return average([](int) {}, std::move(vectors), phase, std::move(number));
   begin(phase, std::move(vectors), std::move(number));
   end();
 }

@@ -26,6 +26,10 @@
 //
 // This is CHOCO-Gossip with a step size of 1 (Koloskova et al., ICML 2019).
 // The correction s_i = sum_j w_ij hat_j - hat_i is one vector, because with two large terms the mean would drift.
+//
+// If the topology has groups (topology::make_grouped_topology), the leader of each group forms the group's mean,
+// the leaders gossip with these, and every worker takes its leader's result. Only the messages between leaders are
+// rounded or lost. A round then takes a single vector, no number and no absent workers.
 #pragma once
 
 #include <functional>
@@ -35,6 +39,7 @@
 #include "comm/exchange/exchange.h"
 #include "comm/exchange/outputs.h"
 #include "comm/exchange/worker_vectors.h"
+#include "comm/gossip/groups.h"
 #include "kernels/mix/mix.h"
 #include "kernels/quantize/low_precision.h"
 
@@ -71,7 +76,7 @@ class Gossip {
   void encode_differences_as(const low_precision::Encoding& encoding, const T* initial);
 
   /// Runs a round overlapped with computation: prepare(i) writes worker i's sources while other workers' messages are
-  /// in flight. The phase defaults to the exchange's round count.
+  /// in flight. The phase defaults to the exchange's round count. With groups, it is that of the named topology.
   void average(const std::function<void(int worker)>& prepare, std::vector<Averaged<T>> vectors,
                std::optional<int64_t> phase = {}, exchange::VectorOf<double> number = nullptr);
 
@@ -82,7 +87,12 @@ class Gossip {
  private:
   void begin(int64_t phase, std::vector<Averaged<T>> vectors, exchange::VectorOf<double> number);
   void end();
+  void average_groups(const std::function<void(int)>& prepare, const Averaged<T>& vector, int64_t phase);
   void open_channels();
+  /// Indexes an array of the shape [row][local worker].
+  std::size_t at_worker(std::size_t row, int worker) const {
+    return row * workers_.size() + (worker - workers_.front()) / exchange_.topology().group_size;
+  }
   std::size_t at(int vector, int lane) const {
     return static_cast<std::size_t>(vector * exchange_.topology().lanes + lane);
   }
@@ -107,6 +117,8 @@ class Gossip {
 
   exchange::Exchange& exchange_;
   int64_t count_, length_;
+  std::vector<int> workers_;  // the local ones that gossip: all, or the leaders of groups. Arrays list only these.
+  std::optional<Groups<T>> groups_;
   exchange::Outputs<T> outputs_{exchange_.memory(), length_};  // [vector][local worker]
 
   std::vector<int> channels_;                    // [vector][lane], opened on demand
@@ -142,7 +154,13 @@ template <class T>
 std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topology, int64_t phase,
                                                const low_precision::Encoding& encoding, std::vector<std::vector<T>> x);
 
-/// The same after encode_differences_as().
+/// The same for groups of consecutive workers. `gossip` returns the mixed vectors of the groups, given their means.
+template <class T>
+std::vector<std::vector<T>> group_gossip_ref(
+    int group_size, const std::vector<std::vector<T>>& x,
+    const std::function<std::vector<std::vector<T>>(const std::vector<std::vector<T>>& means)>& gossip);
+
+/// encoded_gossip_ref() after encode_differences_as().
 class DifferenceGossipReference {
  public:
   using Vectors = std::vector<std::vector<float>>;

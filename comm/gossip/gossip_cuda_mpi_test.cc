@@ -36,4 +36,24 @@ TEST(GossipCuda, MatchesTheReferenceBitwise) {
   }
 }
 
+TEST(GossipCuda, GroupsMatchTheReferenceBitwise) {
+  NEEDS_DEVICE();
+  device::Queue queue;
+  const Memory memory(queue);
+  constexpr int64_t kCount = 101;
+  exchange::TestWorld world(topology::make_grouped_topology("ring", /*workers=*/8, /*group_size=*/2), "mpi", memory);
+  Gossip<float> gossip(world.exchange, kCount);
+  DeviceVectors x(memory, world.placement, kCount), next(memory, world.placement, kCount);
+  for (int64_t step = 0; step < 2; ++step) {
+    const auto given = random_vectors<float>(8, step, kCount);
+    gossip.average([&](int i) { x.set(i, given[static_cast<std::size_t>(i)]); },
+                   {{[&](int i) { return x.of(i); }, [&](int i) { return next.of(i); }}});
+    const auto between_groups = [&](std::vector<std::vector<float>> means) {
+      gossip_ref(topology::make_topology("ring", 4), step, means, means);
+      return means;
+    };
+    next.expect(group_gossip_ref<float>(2, given, between_groups), "groups");
+  }
+}
+
 }  // namespace skewbench::gossip::gossip_cuda_mpi_test

@@ -67,6 +67,23 @@ std::vector<std::vector<T>> encoded_gossip_ref(const topology::Topology& topolog
   return x;
 }
 
+template <class T>
+std::vector<std::vector<T>> group_gossip_ref(
+    int group_size, const std::vector<std::vector<T>>& x,
+    const std::function<std::vector<std::vector<T>>(const std::vector<std::vector<T>>&)>& gossip) {
+  if (group_size == 1) return gossip(x);
+  const auto weight = static_cast<T>(1.0 / group_size);
+  std::vector<std::vector<T>> means(x.size() / group_size, std::vector<T>(x[0].size()));
+  for (std::size_t i = 0; i < x.size(); ++i)
+    for (std::size_t e = 0; e < x[i].size(); ++e) {
+      T& mean = means[i / group_size][e];
+      mean = i % group_size == 0 ? weight * x[i][e] : std::fma(weight, x[i][e], mean);
+    }
+  std::vector<std::vector<T>> mixed;
+  for (const std::vector<T>& of_group : gossip(means)) mixed.insert(mixed.end(), group_size, of_group);
+  return mixed;
+}
+
 DifferenceGossipReference::DifferenceGossipReference(const topology::Topology& topology,
                                                      const low_precision::Encoding& encoding,
                                                      std::vector<float> initial)
@@ -89,6 +106,9 @@ auto DifferenceGossipReference::step(Vectors x) -> Vectors {
   return x;
 }
 
+template std::vector<std::vector<float>> group_gossip_ref(
+    int, const std::vector<std::vector<float>>&,
+    const std::function<std::vector<std::vector<float>>(const std::vector<std::vector<float>>&)>&);
 template std::vector<std::vector<float>> encoded_gossip_ref(const topology::Topology&, int64_t,
                                                             const low_precision::Encoding&,
                                                             std::vector<std::vector<float>>);

@@ -86,4 +86,7 @@ CompactTopology make_compact_topology(const std::string& name, int workers);
 MixingRow mixing_row(const Circulant& graph, const std::string& weights);
 Spectrum spectrum(const std::vector<Circulant>& phases, const std::string& weights);
 
+/// Returns the graph with an edge for each weight off the diagonal.
+Graph graph_of(const MixingMatrix& matrix);
+
 }  // namespace skewbench::topology

@@ -89,15 +89,6 @@ Graph expand_graph(const Circulant& graph) {
   return Graph(graph.workers(), std::move(edges));
 }
 
-Graph expand_graph(const MixingMatrix& matrix) {
-  const int workers = static_cast<int>(matrix.rows.size());
-  std::vector<Edge> edges;
-  for (int to = 0; to < workers; ++to)
-    for (const int from : matrix.rows[static_cast<size_t>(to)].worker)
-      if (from != to) edges.push_back({from, to});
-  return Graph(workers, std::move(edges));
-}
-
 Graphs spanning_tree(int workers, const std::string& name) {
   const CompactTopology whole = make_compact_topology(name, workers);
   REQUIRE(whole.graphs.size() == 1, "spanning_tree needs a single graph, but {} consists of {}", name,
@@ -110,6 +101,15 @@ Graphs spanning_tree(int workers, const std::string& name) {
 }
 
 }  // namespace
+
+Graph graph_of(const MixingMatrix& matrix) {
+  const int workers = static_cast<int>(matrix.rows.size());
+  std::vector<Edge> edges;
+  for (int to = 0; to < workers; ++to)
+    for (const int from : matrix.rows[static_cast<size_t>(to)].worker)
+      if (from != to) edges.push_back({from, to});
+  return Graph(workers, std::move(edges));
+}
 
 const Graph& Topology::graph(int64_t step, int lane) const {
   return graphs[static_cast<size_t>(step % period * lanes + lane)];
@@ -129,7 +129,7 @@ CompactTopology make_compact_topology(const std::string& name, int workers) {
   }
   if (family.graphs) return {family.description, family.lanes, family.graphs(workers, typed.argument)};
   CompactTopology compact{family.description, family.lanes, {}, family.weights(workers, typed.argument)};
-  for (const MixingMatrix& matrix : compact.own_weights) compact.graphs.emplace_back(expand_graph(matrix));
+  for (const MixingMatrix& matrix : compact.own_weights) compact.graphs.emplace_back(graph_of(matrix));
   return compact;
 }
 

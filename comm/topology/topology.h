@@ -6,6 +6,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -90,6 +91,14 @@ struct Topology {
   std::string weight_rule = "metropolis";  ///< for mixing_matrix()
   std::string description;                 ///< one line, as in list_topologies()
 
+  int group_size = 1;                         ///< see make_grouped_topology()
+  std::shared_ptr<const Topology> of_groups;  ///< has a node for each group; null without groups
+
+  /// The phases that one round of gossip takes.
+  int stages() const { return group_size > 1 ? 3 : 1; }
+  /// The topology that `name` describes. Its nodes are the groups if there are any, and otherwise the workers.
+  const Topology& named() const { return of_groups ? *of_groups : *this; }
+
   /// Returns a lane's graph at step >= 0. The phase is step mod period.
   const Graph& graph(int64_t step, int lane = 0) const;
   /// False if one of the graphs has no mixing weights (why_no_weights).
@@ -108,6 +117,12 @@ struct Topology {
 ///
 /// `weights` selects the rule for mixing_matrix().
 Topology make_topology(const std::string& name, int workers, const std::string& weights = "metropolis");
+
+/// Like make_topology(), but the named topology links groups of `group_size` consecutive workers. The first worker of
+/// a group is its leader. Each phase becomes three: the members send to their leader, the leaders to each other,
+/// and each leader to its members. Throws unless the size divides the workers, and the topology has mixing weights.
+Topology make_grouped_topology(const std::string& name, int workers, int64_t group_size,
+                               const std::string& weights = "metropolis");
 
 /// Returns the number of workers of a graph that has only one size: the social network, its tree, or an edge list.
 /// Throws if that file cannot be read.

@@ -47,7 +47,7 @@ double busiest_host_vectors(const Topology& topology, const Traffic& traffic, co
     }
     messages += std::ranges::max(sent);
   }
-  return static_cast<double>(messages) / (topology.period * topology.lanes);
+  return static_cast<double>(messages) / (topology.named().period * topology.lanes);
 }
 
 }  // namespace skewbench::topology

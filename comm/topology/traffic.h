@@ -39,7 +39,8 @@ std::vector<Transfer> transfers_of(int worker, const Graph& graph, const Traffic
 std::vector<int64_t> messages_leaving_hosts(const Graph& graph, const Traffic& traffic,
                                             const std::vector<int>& host_at);
 
-/// Returns the vectors that the busiest host sends to other hosts in an average round.
+/// Returns the vectors that the busiest host sends to other hosts in an average round of gossip,
+/// which has three phases if the topology has groups.
 double busiest_host_vectors(const Topology& topology, const Traffic& traffic, const std::vector<int>& host_at);
 
 }  // namespace skewbench::topology

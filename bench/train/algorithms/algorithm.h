@@ -54,6 +54,16 @@ void no_edges(const topology::Topology&);  ///< the topology `none`, which all o
 /// The parameter of gossip algorithms that allow local steps. The round of gossip follows the last step of each period.
 inline Parameter gossip_period() { return {"every", "1", "1 ..", "steps between two rounds of gossip"}; }
 
+/// The parameter of gossip between groups. The driver builds the topology from it, and GossipAverage follows that.
+inline Parameter gossip_group() {
+  return {"group", "1", "1 ..", "consecutive workers that average exactly; the topology links these groups"};
+}
+
+/// Returns that parameter, or 1 if the algorithm does not have it.
+inline int64_t group_size_of(const Parameters& parameters) {
+  return parameters.has("group") ? parameters.count("group") : 1;
+}
+
 /// AlgorithmEntry::ends_round for rounds of as many steps as the parameter `every` says.
 inline bool is_multiple_of_every(const Parameters& parameters, int64_t steps) {
   return steps % parameters.count("every") == 0;

@@ -136,6 +136,17 @@ TEST_P(EveryAlgorithm, LowPrecisionMixesLikeFullPrecision) {
   }
 }
 
+TEST(Algorithms, GossipBetweenGroupsMatchesItsFormula) {
+  for (const std::string algorithm : {"d_psgd:group=3", "d_psgd:every=3,group=2", "qg_dsgdm_n:group=3"})
+    for (const char* graph : {"ring", "exponential_one_peer"}) {
+      Problem problem(fmt::format("train:quadratics/quadratics/none/{}/n12/iid/{}/seed1/lr=0.02", graph, algorithm), 3);
+      SCOPED_TRACE(problem.settings.case_string);
+      expect_equal(problem.run(20), problem.formula(formulas::table().at(split_argument(algorithm).name), 20));
+    }
+  for (const char* refused : {"d_psgd:group=5/seed1", "d_psgd:group=2/seed1/absence=random:4:3"})
+    EXPECT_THROW(parse_case(std::string("train:quadratics/quadratics/none/ring/n12/iid/") + refused), Error);
+}
+
 TEST(Algorithms, ScadlesParametersWorkTogether) {  // most of them have an effect only in combination
   for (const char* parts : {"cap=1000", "delta=0.6,share=0.3", "delta=0.5,form=code",
                             "cap=9,buffer=truncated,sharers=0.4,shared=0.3,delta=0.7,form=code",

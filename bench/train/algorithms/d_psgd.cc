@@ -2,6 +2,7 @@
 //   h_i = sgd_step(x_i)            local, with the worker's own momentum, or none
 //   x_i = sum_j w_ij h_j           over i and its in-neighbours
 // With every=H, only every H-th step averages, and the others end with x_i = h_i (Koloskova et al., ICML 2020).
+// With group=G, h_j is first replaced by the mean of its G consecutive workers, and w links these groups.
 //
 // Lian et al., "Can decentralized algorithms outperform centralized algorithms?", NeurIPS 2017; in the order of
 // epfml/relaysgd algorithms.py gossip ("DP-SGD") and epfml/quasi-global-momentum decentralized_sgd.py ("DSGDm-N").
@@ -43,7 +44,7 @@ const Registered<DPsgd> d_psgd{{.name = "d_psgd",
                                             {"DSGDm-N", "d_psgd"}},
                                 .runs_on = any_graph,
                                 .default_topology = "ring",
-                                .parameters = {gossip_period()},
+                                .parameters = {gossip_period(), gossip_group()},
                                 .before_mixing = "half_step",
                                 .tolerates_message_loss = true,
                                 .tolerates_absence = true,

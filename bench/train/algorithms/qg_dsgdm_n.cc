@@ -7,6 +7,7 @@
 // and QG-Adam, with --optimizer adam: h_i is Adam's step with m'_i and v'_i, and
 //   u_i = (x_i - y_i) / (|x_i - y_i| + 1e-8)
 //   m_i = mu m_i + (1 - mu) u_i,  v_i = 0.999 v_i + 0.001 u_i^2
+// With group=G, h_j is first replaced by the mean of its G consecutive workers, and w links these groups.
 //
 // Lin et al., ICML 2021, arXiv 2102.04761, algorithm 1; epfml/quasi-global-momentum decentralized_qg_sgd.py with
 // its default mu = 1 - 0.1 (epfml/relaysgd takes mu = beta). A tensor's learning-rate multiplier is part of its lr.
@@ -82,7 +83,8 @@ const Registered<QgDsgdmN> qg_dsgdm_n{
      .parameters = {{"mu", "0.9", "[0, 1)", "decay factor of the quasi-global momentum"},
                     {"adam", "published", "published | local_first",
                      "with --optimizer adam: the paper's variant (per its author), or the code's later default with a "
-                     "local first moment"}},
+                     "local first moment"},
+                    gossip_group()},
      .before_mixing = "half_step",
      .tolerates_message_loss = true,
      .tolerates_absence = true,

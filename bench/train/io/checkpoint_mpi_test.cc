@@ -62,10 +62,13 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
     std::vector<Tried> cases = cases_to_try(entry);
     cases.push_back({for_three_steps(entry.name), entry.is_asynchronous ? "/network=edge" : "/stream=uniform:8:40"});
     if (entry.tolerates_absence) cases.push_back({variations(entry).back(), "/epochs=9steps/absence=random:4:2"});
+    if (find_algorithm(entry.name).parameters.has("group"))
+      for (const char* options : {"", "/codec=int4"}) cases.push_back({entry.name + ":group=2", options});
     for (const auto& [algorithm, options] : cases) {
+      const int64_t workers = kWorkers * group_size_of(find_algorithm(algorithm).parameters);
       const Settings settings = check_options(from_case_string(fmt::format(
           "train:synthetic:6x6x1,3,84,40/logistic/none/{}/n{}/label:60/{}/seed2/batch=3/lr-schedule=warmup:1{}{}",
-          entry.default_topology, kWorkers, algorithm, options,
+          entry.default_topology, workers, algorithm, options,
           entry.tolerates_message_loss && !options.starts_with("/codec") ? "/drop=0.2" : "")));
       SCOPED_TRACE(settings.case_string);
       const CaseData data = load_case(settings);

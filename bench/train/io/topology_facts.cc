@@ -23,7 +23,8 @@ std::optional<int> diameter_of_period(const topology::Topology& topology, int la
 
 }  // namespace
 
-TextPairs describe_topology(const topology::Topology& topology) {
+TextPairs describe_topology(const topology::Topology& whole) {
+  const topology::Topology& topology = whole.named();
   const auto format = [](const auto& value) { return fmt::format("{}", value); };
   const auto resolved = [](double value) { return std::isnan(value) ? "not resolved" : fmt::format("{:.6g}", value); };
   int diameter = 0, degree = 0;
@@ -41,19 +42,22 @@ TextPairs describe_topology(const topology::Topology& topology) {
     gap = resolved(spectrum.gap());
     smallest = spectrum.is_symmetric ? resolved(spectrum.smallest) : "none";
   }
-  return {{"name", topology.name},
-          {"workers", format(topology.workers)},
-          {"period", format(topology.period)},
-          {"lanes", format(topology.lanes)},
-          {"diameter", !is_connected  ? "none"
-                       : has_diameter ? format(diameter)
-                                      : "not resolved"},
-          {"max_degree", format(degree)},
-          {"spectral_gap", gap},
-          {"smallest_eigenvalue", smallest}};
+  TextPairs facts = {{"name", whole.name},
+                     {"workers", format(whole.workers)},
+                     {"period", format(topology.period)},
+                     {"lanes", format(topology.lanes)},
+                     {"diameter", !is_connected  ? "none"
+                                  : has_diameter ? format(diameter)
+                                                 : "not resolved"},
+                     {"max_degree", format(degree)},
+                     {"spectral_gap", gap},
+                     {"smallest_eigenvalue", smallest}};
+  if (whole.group_size > 1) facts.emplace_back("group_size", format(whole.group_size));
+  return facts;
 }
 
-std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& topology) {
+std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& whole) {
+  const topology::Topology& topology = whole.named();
   std::vector<std::array<int32_t, 4>> rows;
   if (topology.name == "complete") return rows;
   for (int phase = 0; phase < topology.period; ++phase)

@@ -7,9 +7,9 @@
 namespace skewbench::train {
 
 /// Returns the name, size, diameter, largest degree and spectrum. This may take a second or two.
-TextPairs describe_topology(const topology::Topology& topology);
+TextPairs describe_topology(const topology::Topology& whole);
 
 /// Returns rows of phase, lane, from and to. The edges of `complete` are implicit, and not stored.
-std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& topology);
+std::vector<std::array<int32_t, 4>> edges_to_store(const topology::Topology& whole);
 
 }  // namespace skewbench::train

@@ -162,6 +162,16 @@ std::string check_graph(const Settings& settings, const ChosenAlgorithm& algorit
   return check_topology_support(algorithm, settings.topology);
 }
 
+void check_groups(const Settings& settings, const ChosenAlgorithm& algorithm) {
+  if (group_size_of(algorithm.parameters) == 1) return;
+  const Options& options = settings.options;
+  REQUIRE(options.text("absence") == "none", "{} needs all workers in every round, so omit its group or --absence",
+          algorithm.parameters.canonical_name());
+  REQUIRE(split_argument(options.text("dataset")).name != "collaboration",
+          "--dataset {} needs an edge between worker 0 and every other worker, so omit the group of {}",
+          options.text("dataset"), algorithm.parameters.canonical_name());
+}
+
 void check_device(const Settings& settings) {
   if (!settings.on_device) return;
   REQUIRE(!settings.algorithm_file, "--device cuda: an algorithm in Python runs on the host only");
@@ -367,6 +377,7 @@ std::string check_combinations(const Settings& settings) {
   check_rejections(options, algorithm);
   const std::string codec_warning = check_codec(settings, algorithm.entry);
   const std::string graph_warning = check_graph(settings, algorithm);
+  check_groups(settings, algorithm);
   check_device(settings);
   check_precision(settings);
   exchange::require_transport(options.text("exchange"), settings.on_device);

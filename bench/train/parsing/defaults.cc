@@ -51,8 +51,12 @@ int worker_count(const UserOptions& user) {
 }
 
 std::optional<Default> default_workers(const UserOptions& user) {
-  if (const auto size = topology::fixed_size(located_topology(user)))
-    return Default{std::to_string(*size), "the size of the graph"};
+  if (const auto size = topology::fixed_size(located_topology(user))) {
+    const int64_t group_size = group_size_of(find_algorithm(user.options.text("algorithm")).parameters);
+    if (group_size == 1) return Default{std::to_string(*size), "the size of the graph"};
+    if (group_size > topology::kMaxWorkers / *size) return {};
+    return Default{std::to_string(*size * group_size), "a group for each node of the graph"};
+  }
   if (const std::string& network = user.options.text("network"); network.starts_with("file:")) {
     const int sites = topology::sites_in_file("file:" + partitions::path_of_file(network, user.data_folder));
     if (sites > std::max(worker_count(user), user.ranks)) return Default{std::to_string(sites), "one per site"};

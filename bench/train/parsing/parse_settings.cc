@@ -132,7 +132,8 @@ void copy_communication(const ChosenAlgorithm& algorithm, Settings& settings) {
   const Options& options = settings.options;
   settings.workers = static_cast<int>(options.integer("workers"));
   if (const std::string& graph = settings.located.at("topology"); !graph.empty()) {
-    settings.topology = topology::make_topology(graph, settings.workers, options.text("weights"));
+    settings.topology = topology::make_grouped_topology(graph, settings.workers, group_size_of(algorithm.parameters),
+                                                        options.text("weights"));
     settings.topology.name = options.text("topology");
   }
   settings.hyper.algorithm = algorithm.parameters;

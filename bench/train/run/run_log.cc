@@ -26,6 +26,7 @@ std::string with_three_digits(const std::string& text) {
 std::string describe_graph(const Settings& settings, const TextPairs& topology_texts) {
   const bool uses_weights = !find_algorithm(settings.options.text("algorithm")).entry.has_own_weights;
   std::string text;
+  if (settings.topology.group_size > 1) text = fmt::format(" in groups of {}", settings.topology.group_size);
   for (auto [name, value] : topology_texts) {
     std::ranges::replace(name, '_', ' ');
     const bool is_spectral = name == "spectral gap" || name == "smallest eigenvalue";

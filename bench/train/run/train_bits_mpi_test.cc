@@ -70,6 +70,11 @@ TEST(TrainBits, WithAbsentOrSlowWorkers) {
     expect_same_bits(std::string("train:synthetic:6x6x1,3,84,40/logistic/none/") + algorithm +
                      "/batch=3/eval-samples=20");
 }
+TEST(TrainBits, GossipBetweenGroups) {
+  for (const std::string algorithm :
+       {"ring/n12/iid/d_psgd:group=3/seed2/drop=0.3", "double_binary_trees/n8/iid/qg_dsgdm_n:group=2/seed2/codec=int4"})
+    expect_same_bits("train:synthetic:12x12x2,3,84,40/lenet/batch/" + algorithm + "/batch=3/eval-samples=20");
+}
 TEST(TrainBits, AResidualNetwork) {
   expect_same_bits(
       "train:synthetic:8x8x2,3,84,40/resnet20/group:4/social_network_tree/n32/iid/relaysgd/seed2/batch=1/"

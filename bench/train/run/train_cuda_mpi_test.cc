@@ -20,6 +20,7 @@ std::vector<std::string> algorithms() {
     all.push_back(fmt::format("{}/n5/label:60/{}", entry.default_topology, for_three_steps(entry.name)));
   all.push_back("complete/n5/label:60/streaming_diloco:every=2,fragments=2,delay=0,alpha=0.5");
   all.push_back("ring/n5/label:60/gradient_tracking:form=momentum");
+  all.push_back("ring/n6/label:60/d_psgd:group=2");
   return all;
 }
 

@@ -176,6 +176,17 @@ TEST(NeighbourCollectives, SendAVectorOnceToEachHostByDefault) {
     }
 }
 
+TEST(NeighbourCollectives, WithGroupsAHostSendsTwoVectorsOnARing) {
+  if (exchange::test_communicator()->size() != 5) GTEST_SKIP() << "a ring needs three hosts";
+  const Settings settings = settings_of("ring/n10/iid/d_psgd:group=2", "");
+  const int64_t short_run = traffic_of(settings, {.steps = 2, .evaluate = false}).collective_to_other_hosts;
+  int64_t two_steps = traffic_of(settings).collective_to_other_hosts - short_run;
+  MPI_CALL(
+      MPI_Allreduce(MPI_IN_PLACE, &two_steps, 1, MPI_INT64_T, MPI_SUM, exchange::test_communicator()->host().handle()));
+  const Outcome one_step = train(settings, exchange::Communicator(MPI_COMM_SELF), {.steps = 1, .evaluate = false});
+  EXPECT_EQ(two_steps, 2 * 2 * one_step.payload[1]) << "worker 1 sends one vector, to its leader";
+}
+
 TEST(NeighbourCollectives, MpiStaysPointToPoint) {
   const Traffic sent = traffic_of(settings_of("ring/n7/iid/d_psgd", "/exchange=mpi"));
   EXPECT_EQ(sent.collectives, 0);

@@ -59,7 +59,7 @@ class LocalStep {
 
 /// Whether gossip can send differences. A worker must then receive every message of its neighbours.
 inline bool allows_differences(const topology::Topology& topology, const Hyperparameters& hyper) {
-  return topology.period == 1 && !hyper.absence.any();
+  return topology.named().period == 1 && !hyper.absence.any();
 }
 
 /// What gossip encodes with a codec.

@@ -154,14 +154,19 @@ struct World {
   Matrix graph(const std::string& name = "") const {
     return adjacency(name.empty() ? settings.topology.name : name, n(), step);
   }
-  Matrix w() const { return without_losses(metropolis_hastings(graph()), step); }
+  Matrix w() const { return w_in(step); }
+  /// With groups, that is the Kronecker product of their weights and the mean of a group.
+  Matrix w_in(int64_t round) const {
+    const auto size = static_cast<int>(parameters().has("group") ? parameters().count("group") : 1);
+    const Matrix weights = metropolis_hastings(adjacency(settings.topology.name, n() / size, round));
+    if (size == 1) return without_losses(weights, round);
+    return mean().each([&](auto i, auto j, double) { return weights[i / size][j / size] / size; });
+  }
   /// For gossip with local steps: whether this step communicates, the earlier steps that did,
   /// and the mixing weights if it does.
   bool gossips() const { return (step + 1) % parameters().count("every") == 0; }
   int64_t round() const { return step / parameters().count("every"); }
-  Matrix w_of_round() const {
-    return without_losses(metropolis_hastings(adjacency(settings.topology.name, n(), round())), round());
-  }
+  Matrix w_of_round() const { return w_in(round()); }
   Matrix mean() const { return Matrix(x0.size(), x0.size(), 1.0 / n()); }
 
   /// Returns whether --drop loses the message from j to i in a round. The two trees lose messages independently.

@@ -3,6 +3,7 @@
 
 #include <sstream>
 #include <string>
+#include <type_traits>
 #include <vector>
 
 #include "bench/train/algorithms/algorithm.h"
@@ -42,6 +43,8 @@ std::vector<std::string> variations(const Entry& entry) {
     if (value != parameter.default_value) all.push_back(entry.name + ":" + parameter.name + "=" + value + others);
   };
   for (const Parameter& parameter : entry.parameters) {
+    const bool divides_workers = std::is_same_v<Entry, AlgorithmEntry> && parameter.name == "group";
+    if (divides_workers) continue;  // the tests have prime numbers of workers, and test groups separately
     const std::vector<std::string> words = choices_of(parameter);
     for (const std::string& word : words) add(parameter, word, counts);
     if (!words.empty()) continue;

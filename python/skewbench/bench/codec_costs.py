@@ -77,10 +77,17 @@ def compute_costs(result: CommResult) -> list[Cost]:
     costs = []
     for rows in grouped(timed, *SETTINGS):
         for plain in rows:
-            encoded = [row for row in rows if row["operation"].startswith(plain["operation"] + ":")]
-            if encoded and ":" not in plain["operation"]:
+            encoded = [row for row in rows if plain["operation"] == _without_codec(row) != row["operation"]]
+            if encoded:
                 costs += [_cost(row, plain, timed) for row in [plain, *encoded]]
     return _labelled([cost for cost in costs if cost.row["ranks"] > 1] or costs)  # one rank sends nothing
+
+
+def _without_codec(row: dict) -> str:
+    """Returns a row's operation in float32. Gossip keeps its group, whereas that of an all-reduce is its codec's."""
+    name = row["operation"].partition(":")[0]
+    _, key, size = row["operation"].partition(":group=")
+    return name + key + size if name == "gossip" else name
 
 
 def largest(costs: list[Cost]) -> list[Cost]:

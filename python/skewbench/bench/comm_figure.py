@@ -191,7 +191,8 @@ def _codecs(costs: list[codec_costs.Cost]) -> Drawing:
     for cost in costs:
         if not cost.has_codec:  # it precedes its codecs
             style = styles[cost.label]
-        name = (cost.row["operation"].partition(":")[2] or "float32") + ("" if cost.is_verified else " (unverified)")
+        name = cost.row["operation"].partition(":")[2] if cost.has_codec else "float32"
+        name += "" if cost.is_verified else " (unverified)"
         hollow = {"markerfacecolor": "white"} if why_noisy(cost.row) else {}
         seconds = cost.row["t_p50_s"]
         axes[-1].plot(cost.bytes_fraction, seconds, **style | hollow)

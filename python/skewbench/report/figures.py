@@ -169,15 +169,17 @@ def _graph_name(run: Run) -> str:
 
 def _graph_subtitle(run: Run) -> str:
     workers = counted(int(run.config["workers"]), "worker")
+    if run.group_size() > 1:
+        workers += f" in groups of {run.group_size()}"
     return workers if run.class_histogram is None else f"{workers}, {stated_skew(run.config)}"
 
 
 def _runs_with_distinct_graphs(grid: Grid) -> list[Run]:
     """Returns a run of each topology and skew, with its most workers. If these are many, only the strongest skews."""
-    by_topology: dict[str, dict[str, Run]] = defaultdict(dict)
+    by_topology: dict[tuple[str, int], dict[str, Run]] = defaultdict(dict)
     for curve in curves.all_curves(grid):  # the most workers come last
         run = curve.cell.drawn[0]
-        runs = by_topology[stated_topology(run.config)]
+        runs = by_topology[stated_topology(run.config), run.group_size()]
         if curve.workers <= worker_graphs.MAX_WORKERS or curve.skew not in runs:
             runs[curve.skew] = run
     series = [[runs[skew] for skew in grid.skews if skew in runs] for _, runs in sorted(by_topology.items())]

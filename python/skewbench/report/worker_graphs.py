@@ -43,14 +43,15 @@ def load_graph(run: Run) -> Graph:
     topology, workers = run.config["topology"], int(run.config["workers"])
     if workers > MAX_WORKERS:
         raise Error(f"it has more than {MAX_WORKERS:,} workers")
-    if topology == "complete" and math.comb(workers, 2) > MAX_LINKS:
+    if topology == "complete" and run.group_size() == 1 and math.comb(workers, 2) > MAX_LINKS:
         return Graph(workers, {(0, other) for other in range(1, workers)}, set(), is_partial=True)
-    links: set[Link] = set()
+    size = run.group_size()  # the first worker of a group has its links, and one to each other member
+    links: set[Link] = {(worker - worker % size, worker) for worker in range(workers) if worker % size}
     other_links: set[Link] = set()
     for phase, lane, sender, receiver in _edges(run):
         if sender != receiver:
             group = links if (phase, lane) == (0, 0) else other_links
-            group.add((min(sender, receiver), max(sender, receiver)))
+            group.add((size * min(sender, receiver), size * max(sender, receiver)))
     other_links -= links
     if len(links) + len(other_links) > MAX_LINKS:
         return Graph(workers, _first_worker_links(links), _first_worker_links(other_links), is_partial=True)
@@ -62,12 +63,13 @@ def _first_worker_links(links: set[Link]) -> set[Link]:
 
 
 def _edges(run: Run) -> list[list[int]]:
-    """Returns rows of phase, lane, sender and receiver."""
+    """Returns rows of phase, lane, sender and receiver. If the run has groups, these are their numbers."""
     if run.file_edges is not None:
         return run.file_edges.tolist()
     if "file:" in run.config["topology"]:
         raise Error("only a complete result file keeps the links of a graph from a file")
-    command = [str(paths.program("topology")), run.config["topology"], run.config["workers"], "--edges"]
+    nodes = int(run.config["workers"]) // run.group_size()
+    command = [str(paths.program("topology")), run.config["topology"], str(nodes), "--edges"]
     done = subprocess.run(command, capture_output=True, encoding="utf-8", errors="replace")
     if done.returncode:
         raise Error(done.stderr.strip().removeprefix("topology: ") or f"topology has exit code {done.returncode}")

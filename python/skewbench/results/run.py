@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -222,9 +223,14 @@ class Run:
         """[E] bytes sent so far, mean over all workers."""
         return self.rows["payload_bytes"].mean(axis=1)
 
+    def group_size(self) -> int:
+        """The workers of a group, if the topology links groups. Otherwise 1."""
+        group = re.fullmatch(r"\w+:(?:.*,)?group=(\d+)", self.config["algorithm"])
+        return int(group[1]) if group else 1
+
     def payload_up_and_down(self) -> np.ndarray | None:
         """[E, 2] bytes so far to and from the centre of a star, mean over the leaves. None on other topologies."""
-        if self.topology.get("name") != "star":
+        if self.topology.get("name") != "star" or self.group_size() > 1:
             return None
         centre = self.rows["payload_bytes"][:, 0]
         leaves = self.rows["payload_bytes"][:, 1:]

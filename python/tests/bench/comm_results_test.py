@@ -192,6 +192,15 @@ def test_a_codec_is_compared_with_float32_of_the_same_settings():
     assert codec_costs.break_even(saved_bytes=-8, extra_seconds=-1) == 0
 
 
+def test_gossip_between_groups_is_no_codec_and_has_its_own_float32():
+    plain, encoded = codec_rows()
+    operations = ("gossip:int8", "gossip:int8:group=4", "all_reduce:int8:group=4")
+    rows = [plain | {"operation": name} for name in ("gossip", "gossip:group=4", "all_reduce")]
+    rows += [encoded | {"operation": name} for name in operations]
+    pairs = {cost.row["operation"]: cost.plain["operation"] for cost in compute_costs(rows) if cost.has_codec}
+    assert pairs == dict(zip(operations, ("gossip", "gossip:group=4", "all_reduce")))
+
+
 def test_on_several_hosts_only_their_links_count():
     plain, encoded = codec_rows(hosts=4)
     _, cost = compute_costs([plain | {"busiest_host_bytes": 100}, encoded | {"busiest_host_bytes": 200}])

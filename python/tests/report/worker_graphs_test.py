@@ -40,6 +40,12 @@ def test_each_link_is_drawn_and_each_worker_has_its_own_place(runs, topology, wo
     assert len(np.unique(panel.collections[0].get_offsets().round(4), axis=0)) == workers
 
 
+def test_groups_are_linked_by_their_first_workers(runs):
+    runs.write(options={"algorithm": "d_psgd:every=2,group=3", "topology": "chain", "workers": "6"})
+    (run,) = figures._runs_with_distinct_graphs(runs.grid())
+    assert worker_graphs.load_graph(run).links == {(0, 1), (0, 2), (0, 3), (3, 4), (3, 5)}
+
+
 def test_a_worker_has_the_colours_of_its_classes(runs):
     runs.write(options={"workers": "3"}, histogram=np.array([[0, 8], [2, 6], [0, 0]]))
     (panel,) = figures.graphs(runs.grid()).figure.axes

@@ -124,6 +124,22 @@ class SameBits(HostsTest):
         self.assertEqual(environment_of(out)["placement"], "host1: 0-1, host2: 2-3")
         self.assert_bits_of_one_host(out, changes)
 
+    def test_forwarded_messages_are_lost_and_resumed_as_on_one_host(self):
+        changes = {"topology": "complete", "workers": "4", "drop": "0.3", "exchange": "auto"}
+        changes |= {"epochs": "200steps", "eval-every": "100steps"}
+        cluster, out = self.make_hosts(2, rate="10mbit"), self.folder / "forwarded.h5"
+        launcher = cluster.launcher(TRAIN, ranks_per_host=2)
+        process = self.start(SMALL | changes, 4, out, launcher=launcher)
+        self.wait_for_line(process, lambda line: " parameters; " in line)
+        signals.send_signal(signal.SIGUSR1, self.ranks_on(cluster, "host1"))
+        output, _ = process.communicate(timeout=SECONDS)
+        self.assertEqual(process.returncode, 42, output)
+
+        cluster.limit("1gbit")
+        output = self.finish(self.start(SMALL | changes, 4, out, launcher=launcher))
+        self.assertRegex(output, r"resuming after step [1-9]")
+        self.assert_bits_of_one_host(out, changes)
+
     def test_an_all_reduce_of_many_workers_sends_at_most_two_vectors_a_rank(self):
         changes, out = WIDE | SCHEMES["all_reduce"], self.folder / "running_sum.h5"
         self.finish(self.start_on(self.make_hosts(3), SMALL | changes, out))
@@ -246,6 +262,16 @@ class Benchmark(HostsTest):
         (row,) = comm_results.read(self.folder / "rows.h5").rows
         self.assertEqual((row["hosts"], row["busiest_host_bytes"]), (2, 256 << 10))
         self.assertGreater(row["limit_share"], 0)
+
+    def test_auto_sends_a_vector_once_to_each_host(self):
+        launcher = self.make_hosts(2).launcher(BUILD / "bin/comm_bench", ranks_per_host=3)
+        options = ["--topologies=complete", "--transports=auto,neighbours", "--sizes=8K", "--iterations=1"]
+        options.append(f"--out={self.folder}/once")
+        code, output = capture(launcher.start([str(BUILD / "bin/comm_bench"), *options], 6), env=launch.environment())
+        self.assertEqual(code, 0, output)
+        rows = comm_results.read(self.folder / "once.h5").rows
+        vectors = {row["transport"]: row["busiest_host_bytes"] / row["bytes"] for row in rows}
+        self.assertEqual(vectors, {"auto": 3, "neighbours": 9})
 
 
 class EmulatedNetwork(HostsTest):
