@@ -11,10 +11,9 @@ from pathlib import Path
 import click
 
 from skewbench import __version__, paths
-from skewbench.bench import comm, comm_results, compare_comm, compute
+from skewbench.bench import comm, compute, result_kinds
 from skewbench.bench.target import Target
 from skewbench.commands.shared import POSITIVE, RANKS, Group, ProgramCommand
-from skewbench.report import layout
 
 TRAIN_PARTS = ("models", "training", "memory", "start-up")
 DEVICES = {"cpu": "host", "gpu": "cuda", "host": "host", "cuda": "cuda"}
@@ -134,8 +133,8 @@ def bench_gpu(target: Target, options: tuple[str, ...]) -> int:
 
 
 @command.command("compare")
-@click.argument("a", metavar="A.h5", type=Path)
-@click.argument("b", metavar="B.h5", type=Path)
+@click.argument("a", metavar="A", type=Path)
+@click.argument("b", metavar="B", type=Path)
 @click.option(
     "--tolerance",
     type=click.FloatRange(min=0),
@@ -143,7 +142,7 @@ def bench_gpu(target: Target, options: tuple[str, ...]) -> int:
     help="Fail if a row of B is slower by more than this, beyond its interval.",
 )
 def compare(a: Path, b: Path, tolerance: float | None) -> None:
-    """Compare two results of `bench comm`, row by row.
+    """Compare two results of a benchmark, row by row.
 
     \b
         skewbench bench compare january.h5 february.h5 --tolerance 10
@@ -151,8 +150,5 @@ def compare(a: Path, b: Path, tolerance: float | None) -> None:
     It fails if no rows match. With --tolerance, it also fails if B is unfinished, if a row that A has timed was
     dropped or has no time in B, or if most of B's rows cannot be judged, for example because they are noisy.
     """
-    results = comm_results.read(a), comm_results.read(b)
-    layout.show(compare_comm.comparison(*results))
-    compare_comm.require_comparable(*results)
-    if tolerance is not None:
-        layout.show(layout.wrap(compare_comm.require_within(*results, tolerance)))
+    kind, _ = result_kinds.identify([a, b]) or (result_kinds.COMM, [])  # its reader says what the files are instead
+    kind.compare(a, b, tolerance)

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from skewbench import Error, names, paths
-from skewbench.bench import comm, comm_report, comm_results
+from skewbench.bench import result_kinds
 from skewbench.launch.progress import spinner
 from skewbench.report import answer, findings_report, layout, table, tuning
 from skewbench.report.result_table import METRICS, Grid
@@ -31,11 +31,11 @@ MAX_LINES = 80  # of tables in the terminal
     "--table",
     "table_name",
     type=click.Choice(
-        ["accuracy", "loss", "own", "cost", "traffic", "speed-up", "findings", "codecs", "links", "rows"]
+        ["accuracy", "loss", "own", "cost", "traffic", "speed-up", "findings", *result_kinds.TABLE_NAMES]
     ),
     metavar="NAME",
     help="Print only this table, and write nothing: accuracy, loss, own, cost, traffic, speed-up or findings. "
-    "Of `bench comm`: codecs, links or rows.",
+    f"Of a benchmark: {', '.join(result_kinds.TABLE_NAMES)}.",
 )
 @click.option(
     "--metric",
@@ -82,7 +82,7 @@ def command(
     """Make the tables, figures and HTML page of results.
 
     Give one sweep file, or any result files, folders and CSVs of stored runs. A sweep may be unfinished.
-    Its [[finding]] tables get effect sizes and verdicts. Or give one result of `bench comm`.
+    Its [[finding]] tables get effect sizes and verdicts. Or give the results of a benchmark.
 
     \b
         skewbench report jobs/sweeps/first.toml
@@ -91,11 +91,11 @@ def command(
     """
     if figure_formats and (format or table_name):
         raise Error("--format and --table write no files, so omit them or --figures")
-    benchmarks = comm_results.find(map(paths.find, sources))
+    benchmarks = result_kinds.identify(map(paths.find, sources))
     if benchmarks:
         if brief or metric != "mean" or clock or target is not None:
-            raise Error("--brief, --metric, --clock and --target apply to training runs, not to `bench comm`")
-        _report_benchmark(benchmarks, table_name, format, out, figure_formats)
+            raise Error("--brief, --metric, --clock and --target apply to training runs, not to benchmarks")
+        _report_benchmark(*benchmarks, table_name, format, out, figure_formats)
         return
 
     metric = names.canonical_name(metric, [*METRICS, "accuracy"])
@@ -154,19 +154,18 @@ def command(
 
 
 def _report_benchmark(
-    files: list[Path], table_name: str | None, format: str | None, out: Path | None, figure_formats: Sequence[str]
+    kind: result_kinds.Kind,
+    files: list[Path],
+    table_name: str | None,
+    format: str | None,
+    out: Path | None,
+    figure_formats: Sequence[str],
 ) -> None:
-    if len(files) > 1:
-        raise Error(
-            f"these are {len(files)} results of `bench comm`: name one, such as {files[-1]}, "
-            "or give two to `skewbench bench compare`"
-        )
-    result = comm_results.read(files[0])
     if not table_name and not format:
-        comm.report(result, out, figure_formats)
+        kind.report(files, out, figure_formats)
         return
-    blocks = comm_report.tables(result)
-    table_name = table_name or ("codecs" if "codecs" in blocks else "rows")
+    blocks = kind.tables(files)
+    table_name = table_name or next(iter(blocks))
     if table_name not in blocks:
         raise Error(f"this result has no table '{table_name}', only {', '.join(blocks)}")
     layout.show(blocks[table_name], format=format or "text")

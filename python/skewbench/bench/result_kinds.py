@@ -1,0 +1,88 @@
+"""Tells which benchmark wrote a file, and which functions `report` and `bench compare` call for it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from skewbench import Error
+from skewbench.bench import comm, comm_report, comm_results, compare_comm
+from skewbench.hdf5_file import open_hdf5
+from skewbench.report import layout
+
+
+@dataclass(frozen=True)
+class Kind:
+    """Results that can share a report, and be compared. The functions raise Error for a file that they cannot read."""
+
+    name: str
+    find: Callable[[Path], list[Path]]  # the results of this kind in a file or folder
+    tables: Callable[[list[Path]], dict[str, layout.Block]]  # by their names for --table, the main one first
+    report: Callable[[list[Path], Path | None, Sequence[str]], None]  # takes --out and --figures
+    compare: Callable[[Path, Path, float | None], None]  # takes --tolerance
+
+
+def _read_comm(files: list[Path]) -> comm_results.CommResult:
+    if len(files) > 1:
+        raise Error(
+            f"these are {len(files)} results of `bench comm`: name one, such as {files[-1]}, "
+            "or give two to `skewbench bench compare`"
+        )
+    return comm_results.read(files[0])
+
+
+def _comm_tables(files: list[Path]) -> dict[str, layout.Block]:
+    blocks = comm_report.tables(_read_comm(files))
+    main = "codecs" if "codecs" in blocks else "rows"
+    return {main: blocks[main], **blocks}
+
+
+def _compare_comm(a: Path, b: Path, tolerance: float | None) -> None:
+    results = comm_results.read(a), comm_results.read(b)
+    layout.show(compare_comm.comparison(*results))
+    compare_comm.require_comparable(*results)
+    if tolerance is not None:
+        layout.show(layout.wrap(compare_comm.require_within(*results, tolerance)))
+
+
+COMM = Kind(
+    "`bench comm`",
+    find=lambda source: comm_results.find([source]),
+    tables=_comm_tables,
+    report=lambda files, out, formats: comm.report(_read_comm(files), out, formats),
+    compare=_compare_comm,
+)
+KINDS = (COMM,)
+TABLE_NAMES = ("codecs", "links", "rows")  # of all kinds
+
+
+def identify(sources: Iterable[Path]) -> tuple[Kind, list[Path]] | None:
+    """Returns the kind of the benchmark results among files and folders, and their files.
+
+    Returns None if there is no such result, or if there are training runs too. A source that no kind knows stays among
+    the files, so that the kind's reader says what is wrong with it. Raises Error if there are several kinds.
+    """
+    examples: dict[Kind, Path] = {}
+    files = []
+    for source in sources:
+        if _has_training_runs(source):
+            return None
+        found = {kind: kind.find(source) for kind in KINDS}
+        examples |= {kind: paths[-1] for kind, paths in found.items() if paths}
+        files += [path for paths in found.values() for path in paths] or [source]
+    if len(examples) > 1:
+        kinds = " and of ".join(f"{kind.name} ({path})" for kind, path in examples.items())
+        raise Error(f"these are results of {kinds}: name files of one kind")
+    return (next(iter(examples)), files) if examples else None
+
+
+def _has_training_runs(source: Path) -> bool:
+    for path in sorted(source.glob("*.h5")) if source.is_dir() else [source]:
+        try:
+            with open_hdf5(path, "r") as file:
+                if "suite" in file.attrs:
+                    return True
+        except (OSError, KeyError, RuntimeError):  # a reader explains what is wrong
+            continue
+    return False
