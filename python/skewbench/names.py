@@ -5,12 +5,37 @@ from __future__ import annotations
 import difflib
 import re
 from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 
 from skewbench import Error
 
 MIN_SIMILARITY = 0.7  # difflib's default of 0.6 would suggest running-stats for learning-rate
 MIN_SUBSTRING_LENGTH = 3
 MAX_LISTED = 3
+
+
+@dataclass(frozen=True)
+class Selection:
+    """The names that match the regular expression `only` and not `skip`, in any letter case."""
+
+    only: str = ""
+    skip: str = ""
+
+    def __contains__(self, name: str) -> bool:
+        is_skipped = self.skip and re.search(self.skip, name, re.IGNORECASE)
+        return bool(re.search(self.only, name, re.IGNORECASE)) and not is_skipped
+
+    def __bool__(self) -> bool:
+        """False if it selects all names."""
+        return bool(self.only or self.skip)
+
+    def __str__(self) -> str:
+        return " ".join(f"--{name} '{pattern}'" for name, pattern in vars(self).items() if pattern)
+
+    def nothing_left(self, what: str, example: str = "") -> Error:
+        """Returns the Error for an empty selection. `what` is a text such as "case of a.toml"."""
+        problem = f"is left by {self}" if self.skip else f"matches '{self.only}'"
+        return Error(f"no {what} {problem}" + (f"; the names look like '{example}'" if example else ""))
 
 
 def canonical_name(typed: str, known: Collection[str]) -> str:

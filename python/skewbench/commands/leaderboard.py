@@ -51,6 +51,8 @@ BANDWIDTHS = (1e6, 1e7, 1e8, 1e9, 1e10, 1e11)  # in bit/s
 @shared.figure
 @click.option("--html", type=click.Path(dir_okay=False, path_type=Path), help="Write an interactive page as one file.")
 @click.option("--format", type=click.Choice(layout.FORMATS), default="text", help="Table format. [text]")
+@click.option("--brief", is_flag=True, help="Print the scores without the times of each workload.")
+@shared.no_notes
 def command(**options: Any) -> None:
     """Rank the methods by their time to a target on a network.
 
@@ -177,7 +179,9 @@ def _show(groups: list[LeaderboardRuns], plan: Plan, request: Request) -> None:
     score_tables = scoring.score_tables(scored, _title(plan, request)) if scored else []
     annotated = score_tables[-1] if score_tables else blocks[0]
     annotated.notes += plan.notes + stored.notes(outcome for group in groups for outcome in group.stored_outcomes())
-    layout.show(*score_tables, *blocks, format=request.format)
+    if request.brief and score_tables:
+        blocks = [block for block, each in zip(blocks, results) if not each.can_be_scored]
+    layout.show(*layout.trimmed(score_tables + blocks, no_notes=request.no_notes), format=request.format)
 
 
 def _draw_map(groups: list[LeaderboardRuns], plan: Plan, figure: Path) -> None:

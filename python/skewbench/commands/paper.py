@@ -10,6 +10,7 @@ import click
 from skewbench import paths
 from skewbench.commands import shared
 from skewbench.launch.progress import advise, say, spinner
+from skewbench.names import Selection
 from skewbench.papers import (
     agreement,
     comparison,
@@ -45,7 +46,7 @@ def command() -> None:
 @click.option("--tune", is_flag=True, help="Also search our own learning rates where the table has one.")
 @shared.jobs
 @shared.ranks
-@shared.only
+@shared.cases
 @shared.overrides
 @shared.store
 @click.option("--cluster", metavar="FILE", help="Submit the cases to Slurm; see jobs/clusters/.")
@@ -58,6 +59,7 @@ def run(
     jobs: int | None,
     ranks: int | None,
     only: str,
+    skip: str,
     overrides: list[str],
     store: bool,
     cluster: str | None,
@@ -79,7 +81,8 @@ def run(
     files = [file.with_overrides(overrides) for file in published.sweep_files(name, smoke, variant.lower())]
     if cluster and slurm.read_cluster(cluster).reserves_gpus:
         files = [file.on_gpus() for file in files]
-    parts = training.table_parts(name, files, tune, only, needs_gpu_here=not (cluster or dry_run), dry_run=dry_run)
+    needs_gpu_here = not (cluster or dry_run)
+    parts = training.table_parts(name, files, tune, Selection(only, skip), needs_gpu_here, dry_run)
     if not (dry_run or smoke):
         training.say_outlook(table, parts)
     runner = Runner(Settings(jobs, ranks, store=store))
@@ -130,9 +133,22 @@ def list_tables(format: str) -> None:
 @click.argument("name")
 @click.option("--cell", metavar="ROW/COLUMN", help="List the runs behind one cell.")
 @click.option("--details", is_flag=True, help="List each cell with its spread, difference and verdict.")
+@shared.selection("cells whose name, ROW/COLUMN,")
+@shared.columns
+@shared.no_notes
 @shared.figure
 @format_option
-def show(name: str, cell: str | None, details: bool, figure: Path | None, format: str) -> None:
+def show(
+    name: str,
+    cell: str | None,
+    details: bool,
+    only: str,
+    skip: str,
+    columns: str,
+    no_notes: bool,
+    figure: Path | None,
+    format: str,
+) -> None:
     """Print a paper's table, with ours beside each number.
 
     Ours come from the stored runs and from your own runs of the table.
@@ -141,6 +157,8 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
     with spinner(READING):
         found = paper_runs.runs_of(table)
         results = comparison.compare(table, found.outcomes)
+    table = table.selected(Selection(only, skip))
+    results = [result for result in results if result.cell in table.cells]
     if cell:
         blocks = [tables.cell_block(table, results, cell)]
     elif details:
@@ -149,8 +167,8 @@ def show(name: str, cell: str | None, details: bool, figure: Path | None, format
         blocks = [summary.block(table, results)]
     blocks[-1].notes = found.problems + blocks[-1].notes
     blocks[-1].warn(found.problems)
-    layout.show(*blocks, format=format)
-    if format == "text" and not (cell or details):
+    layout.show(*layout.trimmed(blocks, columns, no_notes), format=format)
+    if format == "text" and not (cell or details or no_notes):
         advise("For spreads, verdicts, caveats and what to run", ["paper", "show", table.name, "--details"])
     if figure:
         with spinner("Drawing the figure"):

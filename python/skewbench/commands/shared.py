@@ -6,6 +6,7 @@ import re
 import shutil
 import sys
 import textwrap
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -99,6 +100,14 @@ def check_overrides(_context: click.Context, _option: click.Parameter, texts: tu
     return overrides
 
 
+def selection(what: str) -> Callable[[Callable], Callable]:
+    """Returns a decorator that adds --only and --skip, the arguments of a names.Selection."""
+    pattern: dict[str, Any] = {"default": "", "metavar": "REGEX", "callback": check_pattern}
+    only = click.option("--only", help=f"Select the {what} matches.", **pattern)
+    skip = click.option("--skip", help=f"Leave out the {what} matches.", **pattern)
+    return lambda command: only(skip(command))
+
+
 jobs = click.option(
     "--jobs", type=JOBS, metavar="N", help="Number of runs to execute in parallel. [1, or enough to use all GPUs]"
 )
@@ -111,9 +120,14 @@ ranks = click.option(
     metavar="N",
     help="MPI processes per case, at most one per worker. [from the file, else cores / jobs, or one GPU]",
 )
-only = click.option(
-    "--only", default="", metavar="REGEX", callback=check_pattern, help="Select the cases whose case string matches."
+cases = selection("cases whose case string")
+columns = click.option(
+    "--columns",
+    default="",
+    metavar="NAME,...",
+    help="Print only these columns, or groups of columns, beside the labels of the rows.",
 )
+no_notes = click.option("--no-notes", is_flag=True, help="Leave out the notes below a table, except for warnings.")
 overrides = click.option(
     "--set",
     "overrides",

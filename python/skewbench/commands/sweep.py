@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 
 import click
@@ -10,6 +9,7 @@ import click
 from skewbench import Error
 from skewbench.commands import shared
 from skewbench.launch.progress import advise, say
+from skewbench.names import Selection
 from skewbench.sweep import slurm, sweep_file, sweeps
 from skewbench.sweep.runner import Runner, Settings
 from skewbench.sweep.sweep_cases import as_submitted
@@ -40,7 +40,7 @@ def command() -> None:
 @click.argument("file")
 @shared.jobs
 @shared.ranks
-@shared.only
+@shared.cases
 @shared.overrides
 @click.option(
     "--timeout",
@@ -62,6 +62,7 @@ def run(
     jobs: int | None,
     ranks: int | None,
     only: str,
+    skip: str,
     overrides: list[str],
     timeout: float | None,
     again: str | None,
@@ -73,7 +74,7 @@ def run(
     Results and logs go to ./results/runs/NAME/. Ctrl-C saves checkpoints, and the same command resumes. A failed case
     does not stop the others; it sets the exit code to 1, and runs again next time.
     """
-    sweep = sweeps.load(sweep_file.load(file, overrides), only, build_tasks=not dry_run)
+    sweep = sweeps.load(sweep_file.load(file, overrides), Selection(only, skip), build_tasks=not dry_run)
     pattern = "" if again in ("outdated", "all") else again
     runner = Runner(Settings(jobs, ranks, timeout, again=pattern, store=store))
     sweeps.run(runner, sweep, dry_run, repeated=None if again == "outdated" else pattern)
@@ -86,20 +87,18 @@ def run(
 
 @command.command()
 @click.argument("file")
-@shared.only
+@shared.cases
 @shared.overrides
-def status(file: str, only: str, overrides: list[str]) -> None:
+def status(file: str, only: str, skip: str, overrides: list[str]) -> None:
     """Count the cases by state, and show the errors of failed ones."""
-    sweeps.status(sweeps.load(as_submitted(sweep_file.load(file, overrides)), only))
+    sweeps.status(sweeps.load(as_submitted(sweep_file.load(file, overrides)), Selection(only, skip)))
 
 
 @command.command()
 @click.argument("file")
 @shared.jobs
 @shared.ranks
-@click.option(
-    "--only", default="", metavar="REGEX", callback=shared.check_pattern, help="Tune only the keys that match."
-)
+@shared.selection("learning rates whose key")
 @shared.overrides
 @click.option(
     "--holdout",
@@ -107,7 +106,9 @@ def status(file: str, only: str, overrides: list[str]) -> None:
     metavar="N",
     help="Training samples on which the trials of a new [tune] table are scored. [a tenth, at most 10,000]",
 )
-def tune(file: str, jobs: int | None, ranks: int | None, only: str, overrides: list[str], holdout: int | None) -> None:
+def tune(
+    file: str, jobs: int | None, ranks: int | None, only: str, skip: str, overrides: list[str], holdout: int | None
+) -> None:
     """Tune the learning rate of each case of a sweep.
 
     The file's [tune] table describes the search, and a file without one gets one. The learning rates go to
@@ -119,7 +120,7 @@ def tune(file: str, jobs: int | None, ranks: int | None, only: str, overrides: l
     if not wanted:
         raise Error(f"{file} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
     sweeps.check_rates(grid)
-    choices = {key: choice for key, choice in grid.untuned().items() if re.search(only, key, re.IGNORECASE)}
+    choices = {key: choice for key, choice in grid.untuned().items() if key in Selection(only, skip)}
     runner = Runner(Settings(jobs, ranks))
     runner.run(first_trials(grid, choices))
     say(f"{grid.rates_path}: {wanted - len(grid.untuned())} of {wanted} learning rates")
@@ -132,10 +133,10 @@ def tune(file: str, jobs: int | None, ranks: int | None, only: str, overrides: l
 @command.command()
 @click.argument("file")
 @click.option("--cluster", required=True, metavar="FILE", help="The cluster's settings; see jobs/clusters/.")
-@shared.only
+@shared.cases
 @shared.overrides
 @click.option("--dry-run", is_flag=True, help="Print a summary and one job script, and submit nothing.")
-def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bool) -> None:
+def submit(file: str, cluster: str, only: str, skip: str, overrides: list[str], dry_run: bool) -> None:
     """Submit the cases that have no result yet to Slurm.
 
     Cases that are running or queued are skipped, so the same command resumes.
@@ -143,4 +144,4 @@ def submit(file: str, cluster: str, only: str, overrides: list[str], dry_run: bo
     grid = sweep_file.load(file, overrides)
     if slurm.read_cluster(cluster).reserves_gpus:
         grid = grid.on_gpus()
-    slurm.submit_sweep(sweeps.load(grid, only, build_tasks=not dry_run), cluster, dry_run)
+    slurm.submit_sweep(sweeps.load(grid, Selection(only, skip), build_tasks=not dry_run), cluster, dry_run)

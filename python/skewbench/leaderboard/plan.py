@@ -44,6 +44,8 @@ class Request:
     figure: Path | None
     html: Path | None
     format: str
+    brief: bool
+    no_notes: bool
 
     def __post_init__(self) -> None:
         if self.figure and not self.draws_map:
@@ -52,6 +54,8 @@ class Request:
             raise Error(f"--map has its own networks, so omit --network {self.network}")
         if self.html and (self.network or self.draws_map or self.find_target or self.format != "text"):
             raise Error("--html cannot be combined with --network, --map, --find-target or --format")
+        if self.brief and (self.html or self.draws_map or self.find_target or self.format == "csv"):
+            raise Error("--brief cannot be combined with --html, --map, --find-target or --format csv")
         if self.topology and not self.algorithm:
             raise Error(f"--topology {self.topology} requires --algorithm")
 

@@ -6,13 +6,13 @@ docs/papers.md describes the format. The paper's numbers come from the CSV files
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from skewbench import Error, names, paths, table_file
 from skewbench.limits import MAX_CASES, require_at_most
-from skewbench.names import counted
+from skewbench.names import Selection, counted
 from skewbench.papers import published_steps
 from skewbench.papers.published_steps import PublishedSteps
 from skewbench.report import metrics
@@ -116,6 +116,16 @@ class PublishedTable:
     @property
     def smoke_name(self) -> str:
         return f"{self.name}-small"
+
+    def selected(self, selection: Selection) -> PublishedTable:
+        """Returns the table with only the cells of these names. Raises Error if none of the paper's is left."""
+        if not selection:
+            return self
+        cells = [cell for cell in self.cells if cell.name in selection]
+        if not any(cell.is_in_paper for cell in cells):
+            raise selection.nothing_left(f"published cell of {self.name}", self.cells[0].name)
+        columns = [column for column in self.columns if any(cell.column == column for cell in cells)]
+        return replace(self, cells=cells, columns=columns)
 
 
 def table_names() -> list[str]:

@@ -7,6 +7,7 @@ import math
 from skewbench import Error
 from skewbench.launch import processors
 from skewbench.launch.progress import say
+from skewbench.names import Selection
 from skewbench.papers import costs, tables
 from skewbench.papers.published import PublishedTable
 from skewbench.sweep import slurm, sweeps
@@ -18,9 +19,9 @@ from skewbench.sweep.tune import first_trials
 
 
 def table_parts(
-    name: str, files: list[SweepFile], tune: bool, only: str, needs_gpu_here: bool, dry_run: bool
+    name: str, files: list[SweepFile], tune: bool, selection: Selection, needs_gpu_here: bool, dry_run: bool
 ) -> list[Part]:
-    """Returns those sweeps of a table that have a case matching `only`. Raises Error.
+    """Returns those sweeps of a table that have a selected case. Raises Error.
 
     A sweep with published or assumed learning rates leaves out its untuned cases, unless `tune` is set.
     """
@@ -41,11 +42,11 @@ def table_parts(
         if untuned and not tune and any("lr" in choice for choice in file.choices):
             say(f"{file.name}: fixed learning rates only; --tune also searches {len(untuned)} of our own")
             file.choices = [choice for choice in file.choices if file.rate_key(choice) not in untuned]
-        part = Part(file, only)
+        part = Part(file, selection)
         if part.sweep().cases or part.searches():
             parts.append(part)
     if not parts:
-        raise Error(f"no case of {name} matches '{only}'")
+        raise selection.nothing_left(f"case of {name}")
     return parts
 
 

@@ -11,12 +11,13 @@ import io
 import itertools
 import re
 import textwrap
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass, field, replace
 
 import rich.console
 import rich.table
 
+from skewbench import names
 from skewbench.report.escaping import markdown_note, markdown_text, spreadsheet_cell
 
 WIDTH = 80
@@ -56,14 +57,6 @@ LATEX = {
 # {pattern of a column's name: its heading in LaTeX}
 LATEX_HEADINGS = {
     "iid": "IID",
-    "dirichlet:(.+)": r"α = \1",
-    "dirichlet-published:(.+)": r"α = \1 (published split)",
-    "label:(.+)": r"\1 % sorted by label",
-    "label-mod": "disjoint classes",
-    "classes:1": "1 class per worker",
-    "classes:(.+)": r"\1 classes per worker",
-    "quantity:(.+)": r"quantity skew, α = \1",
-    "noise:(.+)": r"feature noise \1",
     "alpha": "α",
     r"zeta\^2": "ζ²",
     "lr": "learning rate",
@@ -90,11 +83,18 @@ class Block:
     # CSV has no notes. It has a last column with these warnings, by row, and these headers where notes explain one.
     warnings: dict[int, list[str]] = field(default_factory=dict)
     csv_headers: dict[str, str] = field(default_factory=dict)
+    # Markdown, LaTeX and HTML have these texts in place of a title, header or note that names a value of --skew.
+    in_words: dict[str, str] = field(default_factory=dict)
 
     def warn(self, texts: Iterable[str], rows: Iterable[int] | None = None) -> None:
         """Adds warnings to the CSV of some rows, or of all."""
         for text, row in itertools.product(texts, range(len(self.rows)) if rows is None else rows):
             self.warnings.setdefault(row, []).append(text)
+
+    def is_warning(self, note: str) -> bool:
+        """Returns whether a note is one of the warnings that even CSV keeps."""
+        texts = {text for row in self.warnings.values() for text in row}
+        return any(note.removeprefix("WARNING: ").startswith(text) for text in texts)
 
     def groups(self) -> list[tuple[str, int]]:
         """Returns the shared headings with the number of columns below each, or nothing if there are none."""
@@ -106,6 +106,48 @@ class Block:
     def names(self) -> list[str]:
         """Returns the headers without their groups."""
         return [str(name).rpartition(": ")[2] for name in self.header]
+
+    def worded(self) -> Block:
+        """Returns the table with the texts of `in_words`."""
+        title, *notes = [self.in_words.get(text, text) for text in [self.title, *self.notes]]
+        return replace(self, title=title, header=[self.in_words.get(name, name) for name in self.header], notes=notes)
+
+    def column_names(self, column: int) -> list[str]:
+        """Returns the names that select a column: its group if it has one, its own name, and both together."""
+        header = str(self.header[column])
+        group, _, name = header.rpartition(": ")
+        return [group, name, header] if group else [name]
+
+    def with_columns(self, wanted: Collection[str]) -> Block:
+        """Returns the labels and the columns of these names. If one group is left, the title names it."""
+        others = range(self.labels, len(self.header))
+        kept = [*range(self.labels), *(column for column in others if set(self.column_names(column)) & {*wanted})]
+        block = replace(
+            self,
+            header=[self.header[column] for column in kept],
+            rows=[[row[column] for column in kept] for row in self.rows],
+            best={(row, kept.index(column)) for row, column in self.best if column in kept},
+        )
+        groups = [group for group, _ in block.groups() if group]
+        if len(groups) == 1 and all(": " in name for name in block.header[self.labels :]):
+            words = block.worded()
+            title = f"{self.title} ({groups[0]})"
+            block.in_words = self.in_words | dict(zip(block.names(), words.names()))
+            block.in_words[title] = f"{words.title} ({groups[0]})"
+            block.csv_headers = {name: self.csv_headers.get(old, old) for name, old in zip(block.names(), block.header)}
+            block.title, block.header = title, block.names()
+        return block
+
+
+def trimmed(blocks: list[Block], columns: str = "", no_notes: bool = False) -> list[Block]:
+    """Applies --columns and --no-notes. Raises Error for a column that none of the tables has."""
+    if columns:
+        known = {name for one in blocks for column in range(len(one.header)) for name in one.column_names(column)}
+        wanted = [names.choose("column", name.strip(), known - {""}) for name in columns.split(",")]
+        blocks = [block.with_columns(wanted) for block in blocks]
+    if no_notes:
+        blocks = [replace(block, notes=[note for note in block.notes if block.is_warning(note)]) for block in blocks]
+    return blocks
 
 
 def render(block: Block, format: str = "text") -> str:
@@ -247,6 +289,7 @@ def as_markdown(block: Block) -> str:
     def line(cells: list) -> str:
         return "| " + " | ".join(markdown_text(cell, "|") for cell in cells) + " |"
 
+    block = block.worded()
     rule = "|" + "---|" * block.labels + "--:|" * (len(block.header) - block.labels)
     parts = ["\n".join([line(block.header), rule, *map(line, block.rows)])]
     if block.title:
@@ -258,7 +301,7 @@ def as_markdown(block: Block) -> str:
 
 def as_latex(block: Block) -> str:
     """Returns a `table` environment for booktabs and graphicx, with the title as caption. A wide table shrinks."""
-
+    block = block.worded()
     lines = [r"\begin{table}", r"\centering"]
     label = "-".join(re.findall("[a-z0-9]+", (block.name or block.title or " ".join(block.names())).lower()))
     lines += [rf"\caption{{{_escape_latex(block.title)}}}", rf"\label{{tab:{label}}}"]

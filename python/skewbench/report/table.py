@@ -28,6 +28,7 @@ from skewbench.report.result_table import (
     tally,
     worst_state,
 )
+from skewbench.report.skew_names import skew_name
 from skewbench.report.sweep_results import SweepResults
 from skewbench.report.table_notes import NO_CASE, OUTDATED_MARK, UNFINISHED, UNRANKED
 from skewbench.results import stored
@@ -216,11 +217,11 @@ def _targets(sweep: SweepResults, grid: Grid, target: float | None) -> dict[str,
     return dict.fromkeys(grid.skews, target)
 
 
-def _targets_text(targets: dict[str, float]) -> str:
+def _targets_text(targets: dict[str, float], spell: Callable[[str], str] = str) -> str:
     distinct = set(targets.values())
     if len(distinct) == 1:
         return f"{distinct.pop():g} %"
-    return ", ".join(f"{value:g} % ({skew})" for skew, value in targets.items())
+    return ", ".join(f"{value:g} % ({spell(skew)})" for skew, value in targets.items())
 
 
 def _accuracy_column(grid: Grid, metric: str) -> Column:
@@ -257,10 +258,9 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     if sample_size(grid.runs):
         block.csv_headers["worst"] = worst
         worst += " workers"
-    block.notes = [
-        f"worst: the {worst}; sent: mean bytes per worker; both at {strongest}",
-        *table_notes.main(sweep, grid),
-    ]
+    legend = f"worst: the {worst}; sent: mean bytes per worker; both at "
+    block.notes = [legend + strongest, *table_notes.main(sweep, grid)]
+    block.in_words[legend + strongest] = legend + skew_name(strongest)
     _note_stopping(block, grid)
     _warn_of_rows(block, grid, rows)
     block.warn(sweep.problems)
@@ -325,7 +325,8 @@ def _own_block(grid: Grid) -> Block:
             columns["accuracy in %"] = _accuracy_column(grid, "own")._replace(text=text)
         else:
             columns[name.removeprefix(METRIC_PREFIX)] = Column(text)
-    block = _block(grid, f"Mean over workers, each on its own test samples: {', '.join(columns)}", columns)
+    title = "Mean over workers, each on its own test samples"
+    block = _block(grid, title if len(columns) > 1 else f"{title}: {next(iter(columns))}", columns)
     block.notes.append("the last evaluation; all workers weigh the same, however many samples they have")
     runs = [run for run in grid.runs if run.own_score_names]
     most_without = max((np.count_nonzero(run.recorded[OWN_SAMPLES][-1] == 0) for run in runs), default=0)
@@ -364,7 +365,9 @@ def _cost_block(grid: Grid, targets: dict[str, float]) -> Block:
         columns[CLOCKS[grid.clock]] = _cost_column(targets, grid.clock, metric)
     cost = "Cost" if grid.has_times else "Bytes per worker"
     whose = "mean worker" if metric == "mean" else "averaged model's"
-    block = _block(grid, f"{cost} until the {whose} accuracy reaches {_targets_text(targets)}", columns)
+    opening = f"{cost} until the {whose} accuracy reaches "
+    block = _block(grid, opening + _targets_text(targets), columns)
+    block.in_words[block.title] = opening + _targets_text(targets, skew_name)
     block.notes.append("taken at the first evaluation that reaches the target, as the mean over seeds")
     if metric == "average":
         block.notes.append("a run that --stop-at ended at this target or a lower one counts until its end")
@@ -400,6 +403,8 @@ def _add_column(block: Block, grid: Grid, name: str, rows: list[Row], skew: str,
     for index in _best_rows(grid, rows, skew, column):
         block.best.add((index, len(block.header)))
     block.header.append(name)
+    if name.endswith(skew):
+        block.in_words[name] = name.removesuffix(skew) + skew_name(skew)
     for row, texts in zip(rows, block.rows):
         texts.append(_cell_text(grid, row, skew, column.text))
 

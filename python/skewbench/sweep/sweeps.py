@@ -11,7 +11,7 @@ from pathlib import Path
 
 from skewbench import Error, file_names
 from skewbench.launch.progress import duration, say, spinner
-from skewbench.names import counted
+from skewbench.names import Selection, counted
 from skewbench.results import stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
 from skewbench.sweep import case_state, current_task, sweep_cases
@@ -25,15 +25,15 @@ from skewbench.sweep.task import Task
 
 @dataclass
 class Part:
-    """The cases of a sweep file whose names match the pattern `only`."""
+    """The cases of a sweep file whose names are in `selection`."""
 
     file: SweepFile
-    only: str = ""
+    selection: Selection = Selection()
 
     def sweep(self, untuned: str = "skip") -> Sweep:
         """Returns the cases that have a learning rate. `untuned` is as for expand()."""
         sweep = expand(self.file, untuned)
-        sweep.cases = [case for case in sweep.cases if self._has(case)]
+        sweep.cases = [case for case in sweep.cases if case.name in self.selection]
         return sweep
 
     def searches(self) -> dict[str, dict]:
@@ -41,24 +41,21 @@ class Part:
         untuned = self.file.untuned()
         choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
         cases = cases_of(self.file, [choice | {"lr": self.file.rates[0]} for choice in choices])
-        needed = {self.file.rate_key(choice) for choice, case in zip(choices, cases) if self._has(case)}
+        needed = {self.file.rate_key(choice) for choice, case in zip(choices, cases) if case.name in self.selection}
         return {key: choice for key, choice in untuned.items() if key in needed}
 
-    def _has(self, case: Case) -> bool:
-        return bool(re.search(self.only, case.name, re.IGNORECASE))
 
-
-def load(file: SweepFile, only: str, build_tasks: bool = False) -> Sweep:
-    """Returns the cases of a sweep file that match `only`. Raises Error if there are none, or one is untuned.
+def load(file: SweepFile, selection: Selection, build_tasks: bool = False) -> Sweep:
+    """Returns the selected cases of a sweep file. Raises Error if there are none, or one is untuned.
 
     With `build_tasks`, it runs the user's task(), to check that it is the one that was tuned.
     """
     with spinner("Preparing the cases"):
         check_rates(file, build_tasks)
-        sweep = Part(file, only).sweep(untuned="error")
+        sweep = Part(file, selection).sweep(untuned="error")
     if not sweep.cases:
-        raise Error(f"no case of {file.path} matches '{only}'")
-    if not only and not file.overrides:
+        raise selection.nothing_left(f"case of {file.path}")
+    if not selection and not file.overrides:
         sweep_cases.check_findings(file, sweep.cases)
     _explain_chosen_values(sweep)
     return sweep

@@ -122,6 +122,14 @@ def test_the_leaderboard_on_a_users_links_trains_nothing(cli, tmp_path):
     assert not (tmp_path / "results").exists()
 
 
+def test_the_scores_can_be_printed_alone(cli):
+    printed = cli("leaderboard", "--only", "power", "--workload", "mlp16", "--brief", "--no-notes").stdout
+    assert [line.split()[0] for line in printed.splitlines() if line] in (
+        ["The", "entry", "All-reduce", "PowerSGD"],
+        ["The", "entry", "PowerSGD", "All-reduce"],
+    )
+
+
 def test_a_custom_workload_prints_its_cost_sets_its_target_and_trains_once(cli, tmp_path):
     (tmp_path / "mine.toml").write_text('[mine]\nmlp16 = ["--algorithm d2 --lr 0.01"]\n')
     arguments = [*CUSTOM_WORKLOAD, "--entry", "mine.toml"]

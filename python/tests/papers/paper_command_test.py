@@ -30,6 +30,19 @@ def test_show_prints_the_published_number_beside_ours():
     assert "ea753809" in paper("show", "dpa-fashion-mnist", "--cell", "dsgd/0.1")
 
 
+def test_show_selects_cells_and_columns():
+    selection = ["--only", "DSGD", "--skip", r"^QG|/0\.01", "--no-notes", "--format=markdown"]
+    assert paper("show", "dpa-fashion-mnist", *selection).endswith(
+        "| alpha → | 0.1 |\n|---|--:|\n| DSGD | 85.974 / 86.4 |\n"
+    )
+    details = paper("show", "dpa-fashion-mnist", *selection, "--details", "--columns", "Published,verdict")
+    assert details.endswith("| published | verdict |\n|---|---|--:|--:|\n| DSGD | 0.1 | 85.974 ± 2.374 | undecided |\n")
+    with pytest.raises(Error, match="matches 'Adam'; the names look like 'tracking/0.1'"):
+        paper("show", "dpa-fashion-mnist", "--only", "Adam")
+    with pytest.raises(Error, match="unknown column 'verdikt'; did you mean 'verdict'"):
+        paper("show", "dpa-fashion-mnist", "--details", "--columns", "verdikt")
+
+
 def test_show_gives_differences_and_verdicts_on_request():
     shown = paper("show", "DPA-Fashion-MNIST")
     assert "76.977 / 64.6‡" in shown and "the mean of 5 to 40 seeds" in shown and "undecided" not in shown

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from skewbench import Error, paths
+from skewbench.names import Selection
 from skewbench.papers import costs, published
 from skewbench.sweep import sweep_file
 from skewbench.sweep.sweeps import Part
@@ -56,9 +57,10 @@ def configs_of(tmp_path, monkeypatch):
     """Returns the options of the cases of sweep files. Skips the test if a published split lacks its dataset."""
     monkeypatch.setattr(paths, "WORK", tmp_path)  # for the published splits
 
-    def configs(files, only=""):
+    def configs(files, only="", skip=""):
         try:
-            return [case.config for file in files for case in Part(file, only).sweep(untuned="guess").cases]
+            parts = [Part(file, Selection(only, skip)) for file in files]
+            return [case.config for part in parts for case in part.sweep(untuned="guess").cases]
         except Error as error:
             if "skewbench data fetch" in str(error):
                 pytest.skip(str(error))
@@ -86,8 +88,8 @@ def test_the_stored_sweeps_have_their_cases_and_estimates(configs_of, name, coun
 
 def test_figure_4_has_three_runs_in_the_authors_set_up(configs_of):
     page = (paths.ROOT / "results/summaries/relaysum.md").read_text(encoding="utf-8")
-    only = re.search(r"--variant relaysum-figure4\W+--only '(.*)'", page)[1]
-    configs = configs_of(published.sweep_files("relaysum-table2", variant="relaysum-figure4"), only)
+    selection = re.search(r"--variant relaysum-figure4\W+--only '(.*?)'(?:\W+--skip '(.*?)')?", page).groups("")
+    configs = configs_of(published.sweep_files("relaysum-table2", variant="relaysum-figure4"), *selection)
     names = ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")
     assert [[config[name].partition("@")[0] for name in names] for config in configs] == [
         ["vgg11_relaysum", "relaysum", "all_reduce_sgd", "iid", "0.1", "0", "1940steps"],

@@ -204,6 +204,12 @@ def test_ranks_are_at_most_the_workers_and_a_dry_run_writes_nothing(work):
     assert not (work.root / "results").exists()
 
 
+def test_skip_leaves_out_some_of_the_selected_cases(work):
+    work.write("[[grid]]\nseed = [1, 2, 3]\n")
+    assert re.findall(r"--seed (\d)", work.sweep("run", "--dry-run", "--only", "seed[12]", "--skip", "SEED1")) == ["2"]
+    assert "sweep.toml is left by --skip 'seed'" in work.sweep("status", "--skip", "seed", code=1)
+
+
 def test_bad_options_are_named(work):
     work.write('[[grid]]\nskew = "iid"\n')
     assert "sweep.toml matches 'nothing'" in work.sweep("run", "--only", "nothing", code=1)
