@@ -8,6 +8,7 @@ import math
 import os
 import warnings
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
@@ -67,6 +68,15 @@ FILE_OPTIONS: dict[str, dict] = {
 
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
+
+
+@dataclass
+class Drawing:
+    """A figure with its texts."""
+
+    figure: plt.Figure
+    title: str
+    caption: str
 
 
 def algorithm_style(algorithm: str, variant: int = 0) -> dict:

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from analysis import scaling
-from skewbench.report import figures, worker_graphs
+from skewbench.report import figures, setup_figures, worker_graphs
 from skewbench.report.figure_style import plt
 from skewbench.report.result_table import Grid
 from skewbench.results import stored
@@ -42,7 +42,7 @@ def test_each_link_is_drawn_and_each_worker_has_its_own_place(runs, topology, wo
 
 def test_groups_are_linked_by_their_first_workers(runs):
     runs.write(options={"algorithm": "d_psgd:every=2,group=3", "topology": "chain", "workers": "6"})
-    (run,) = figures._runs_with_distinct_graphs(runs.grid())
+    (run,) = setup_figures._runs_with_distinct_graphs(runs.grid())
     assert worker_graphs.load_graph(run).links == {(0, 1), (0, 2), (0, 3), (3, 4), (3, 5)}
 
 
