@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from skewbench import Error, names, paths
 from skewbench.bench import result_kinds
+from skewbench.commands import shared
 from skewbench.launch.progress import spinner
 from skewbench.report import answer, findings_report, layout, table, tuning
 from skewbench.report.result_table import METRICS, Grid
@@ -37,6 +39,9 @@ MAX_LINES = 80  # of tables in the terminal
     help="Print only this table, and write nothing: accuracy, loss, own, cost, traffic, speed-up or findings. "
     f"Of a benchmark: {', '.join(result_kinds.TABLE_NAMES)}.",
 )
+@shared.cases
+@shared.columns
+@shared.no_notes
 @click.option(
     "--metric",
     metavar="NAME",
@@ -73,6 +78,10 @@ def command(
     format: str | None,
     brief: bool,
     table_name: str | None,
+    only: str,
+    skip: str,
+    columns: str,
+    no_notes: bool,
     metric: str,
     clock: str | None,
     target: float | None,
@@ -89,18 +98,33 @@ def command(
         skewbench report ring.h5 chain.h5 --out ring-or-chain
         skewbench report results/stored/scaling.csv --brief --format latex
     """
+    if columns or no_notes:
+        if out or figure_formats:
+            raise Error("--columns and --no-notes print one table and write no files, so omit --out and --figures")
+        format = format or "text"
     if figure_formats and (format or table_name):
         raise Error("--format and --table write no files, so omit them or --figures")
+
+    def show(block: layout.Block) -> None:
+        layout.show(*layout.trimmed([block], columns, no_notes), format=format or "text")
+
+    selection = names.Selection(only, skip)
     benchmarks = result_kinds.identify(map(paths.find, sources))
     if benchmarks:
         if brief or metric != "mean" or clock or target is not None:
             raise Error("--brief, --metric, --clock and --target apply to training runs, not to benchmarks")
-        _report_benchmark(*benchmarks, table_name, format, out, figure_formats)
+        if selection:
+            raise Error("--only and --skip apply to training runs, not to benchmarks")
+        kind, files = benchmarks
+        if table_name or format:
+            show(_benchmark_table(kind.tables(files), table_name))
+        else:
+            kind.report(files, out, figure_formats)
         return
 
     metric = names.canonical_name(metric, [*METRICS, "accuracy"])
     with spinner("Reading the runs"):
-        sweep = load(sources)
+        sweep = _selected(load(sources), selection)
         grid = Grid(sweep.cases, metric if metric in METRICS else "mean", clock)
         blocks = table.all_blocks(sweep, grid, target)
     if metric not in (*METRICS, "accuracy", *grid.metric_names):
@@ -116,13 +140,15 @@ def command(
         raise Error(no_costs)
     findings_are_main = format and not (table_name or brief)
     if sweep.claim and (table_name == "findings" or findings_are_main):
+        if columns or no_notes:
+            raise Error("findings are printed whole; give --columns and --no-notes with --brief or another --table")
         layout.show(findings_report.render(sweep.claim, format or "text"))
         return
     if table_name:
         table_name = names.canonical_name(table_name, blocks)
         if table_name not in blocks:
             raise Error(f"these runs have no table '{table_name}', only {', '.join(blocks)}")
-        layout.show(table.on_its_own(blocks[table_name], sweep, grid), format=format or "text")
+        show(table.on_its_own(blocks[table_name], sweep, grid))
         return
 
     tables = list(blocks.values())
@@ -130,7 +156,7 @@ def command(
     if is_brief:
         tables.insert(0, table.brief_block(sweep, grid))
     if format:
-        layout.show(table.on_its_own(tables[0], sweep, grid), format=format)
+        show(table.on_its_own(tables[0], sweep, grid))
         return
 
     if no_costs:
@@ -153,22 +179,22 @@ def command(
     write(sweep, grid, tables, out or sweep.folder, figure_formats)
 
 
-def _report_benchmark(
-    kind: result_kinds.Kind,
-    files: list[Path],
-    table_name: str | None,
-    format: str | None,
-    out: Path | None,
-    figure_formats: Sequence[str],
-) -> None:
-    if not table_name and not format:
-        kind.report(files, out, figure_formats)
-        return
-    blocks = kind.tables(files)
+def _selected(sweep: SweepResults, selection: names.Selection) -> SweepResults:
+    """Returns the selected cases, without the findings, which are statements about all of them."""
+    if not selection:
+        return sweep
+    cases = [case for case in sweep.cases if case.name in selection]
+    if not cases:
+        raise selection.nothing_left("case", sweep.cases[0].name)
+    note = f"{len(cases)} of {len(sweep.cases)} cases, selected by `{selection}`"
+    return replace(sweep, cases=cases, claim=None, notes=[*sweep.notes, note])
+
+
+def _benchmark_table(blocks: dict[str, layout.Block], table_name: str | None) -> layout.Block:
     table_name = table_name or next(iter(blocks))
     if table_name not in blocks:
         raise Error(f"this result has no table '{table_name}', only {', '.join(blocks)}")
-    layout.show(blocks[table_name], format=format or "text")
+    return blocks[table_name]
 
 
 def _fitting(sweep: SweepResults, grid: Grid, tables: list[layout.Block]) -> Sequence[layout.Block | str]:

@@ -31,7 +31,7 @@ def test_show_prints_the_published_number_beside_ours():
 
 
 def test_show_selects_cells_and_columns():
-    selection = ["--only", "DSGD", "--skip", r"^QG|/0\.01", "--no-notes", "--format=markdown"]
+    selection = ["--only", "DSGD/", "--skip", r"^QG|/0\.01", "--no-notes", "--format=markdown"]
     assert paper("show", "dpa-fashion-mnist", *selection).endswith(
         "| alpha → | 0.1 |\n|---|--:|\n| DSGD | 85.974 / 86.4 |\n"
     )

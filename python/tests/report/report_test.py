@@ -167,6 +167,29 @@ def test_the_settings_say_what_the_times_are(runs, report_of, no_figures):
         assert fact in page.partition("<h2>Settings")[2]
 
 
+def test_cases_and_columns_can_be_selected(runs):
+    for options in CASES:
+        runs.write([[0.1, 0.1], [0.9, 0.7]], options)
+    printed = report(runs.folder, "--only", "label", "--skip", "RELAY", "--format", "markdown")
+    assert "| mean worker: 100 % sorted by label |" in printed and "IID" not in printed and "Relay" not in printed
+    assert "- 1 of 4 cases, selected by `--only 'label' --skip 'RELAY'`" in printed
+    group = [runs.folder, "--skip", "relay", "--columns", "worst worker", "--no-notes", "--format"]
+    assert report(*group, "markdown") == (
+        "**Accuracy in % (worst worker)**\n\n"
+        "| method | IID | 100 % sorted by label |\n|---|--:|--:|\n| D-PSGD | 70.0 | 70.0 |\n"
+    )
+    assert report(*group, "csv").startswith("method,worst worker: iid,worst worker: label:100\n")
+    assert report(runs.folder, "--brief", "--columns", "iid,sent").splitlines()[2].split() == ["method", "iid", "sent"]
+    with pytest.raises(Error, match="no case matches 'gaia'; the names look like 'train:fashion_mnist/"):
+        report(runs.folder, "--only", "gaia")
+
+
+def test_no_notes_keeps_the_warnings(runs):
+    runs.write(warning="the clock was wrong")
+    notes = re.findall("(?m)^- (.*)", report(runs.folder, "--no-notes"))
+    assert notes == ["WARNING: the clock was wrong"]
+
+
 def test_a_format_prints_one_table_and_writes_nothing(runs, tmp_path):
     runs.write([[0.1, 0.1], [0.9, 0.7]], average=[0.1, 0.85])
     before = set(tmp_path.rglob("*"))
