@@ -22,7 +22,7 @@ import numpy
 import pandas
 
 from skewbench import Error
-from skewbench.bench import comm_results
+from skewbench.bench import comm_results, peer_results
 from skewbench.launch import processors
 from skewbench.paths import IN_CLONE, ROOT
 from skewbench.pytorch import assignments
@@ -336,6 +336,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
         - sources: only if runs had different builds, or versions of such a module or of a task's data. It names them.
 
         Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
+        The output of OSU or nccl-tests gives those that apply, and names each series in the column `peer`.
 
     Raises:
         Error: if a path matches nothing, if no file can be read, or if no run has values `by` class or worker.
@@ -345,11 +346,17 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
     if isinstance(paths, (str, os.PathLike)):
         paths = [paths]
     files = [file for path in paths for file in _expand(path)]
-    benchmarks = comm_results.find(files)
-    if benchmarks:
+    logs = [file for file in files if peer_results.is_peer_output(file)]
+    benchmarks = comm_results.find(file for file in files if file not in logs)
+    if benchmarks or (logs and logs == files):
         if by:
             raise Error(f"results of `bench comm` have no values by {by}")
         rows = [{**row, "file": str(file)} for file in benchmarks for row in comm_results.read(file).rows]
+        if logs:
+            peers = peer_results.read([Path(file) for file in logs])
+            rows += peers.peer_rows
+            for note in peers.peer_notes:
+                warnings.warn(note, stacklevel=2)
         return pandas.DataFrame(rows).rename(columns=_column_name)
     results = sweep_cases.load_runs(files, "")
     if not results.cases and results.notes:

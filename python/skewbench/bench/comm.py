@@ -8,16 +8,15 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.bench import comm_report, comm_results
+from skewbench.bench import comm_overview, comm_report, comm_results
 from skewbench.bench.target import RESULTS, Step, Target
 from skewbench.launch import foreground, processors
 from skewbench.launch.progress import advise, spinner
 from skewbench.limits import MAX_RANKS, require_at_most
-from skewbench.names import counted
 from skewbench.option_values import option_value
 from skewbench.paths import relative
 from skewbench.report import layout
@@ -100,19 +99,23 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
         if quick and result.absolute() == QUICK_RESULT:
             _remove_quick_result()
         is_new = not result.exists()  # otherwise comm_bench refuses to start
-        with spinner("Timing communication") if quick else contextlib.nullcontext():  # else each row is printed
-            code = foreground.run(line, quiet=quick, on_device=_uses_gpus(options))
-        if not is_new or not result.exists():
+        output: list[str] = []  # held back, so that the table of all rows can come first
+        measured = None
+        try:
+            code = _run_with_progress(line, _uses_gpus(options), output)
+            measured = comm_results.read(result) if is_new and result.exists() else None
+        finally:
+            if not measured and not quick:
+                print("".join(output), end="", flush=True)
+        if not measured:
             return code
         if quick and code != 0:
             raise Error(f"comm_bench ended with exit code {code}; `skewbench bench comm` shows each row")
         if quick:
-            measured = comm_results.read(result)
-            layout.show(quick_table(measured))
+            layout.show(quick_table(measured), *map(layout.wrap, comm_report.answer(measured)))
             show_network(measured)
         else:  # even after a failure, the result has the other rows
-            print()
-            report(comm_results.read(result))
+            report(measured, printed_rows="".join(output).rstrip())
         if not has_cases and not option_value(options, "--memory") and processors.gpus():
             advise("\nThese times are for host memory. To time the GPUs", ["bench", "comm", "--memory", "device"])
         return code
@@ -129,6 +132,23 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
     if not target.dry_run:
         advise("When the job has ended, draw the figures", draw)
     return code
+
+
+def _run_with_progress(line: list[str], on_device: bool, output: list[str]) -> int:
+    """Runs comm_bench and appends its lines to `output`. Meanwhile, a terminal shows which series it is timing."""
+
+    def keep(lines: Iterable[str]) -> None:
+        status, unread = "Timing communication", iter(lines)
+        while status:
+            with spinner(status):
+                status = ""
+                for text in unread:
+                    output.append(text)
+                    if heading := re.match(r"# (\S+ on \S+, transport .*)", text):
+                        status = f"Timing {heading[1]}"
+                        break
+
+    return foreground.run(line, on_device=on_device, reader=keep)
 
 
 def _worker_counts(options: list[str]) -> list[int]:
@@ -175,34 +195,35 @@ def _remove_quick_result() -> None:
 
 
 def quick_table(result: comm_results.CommResult) -> layout.Block:
-    """Returns the median times of --quick, with a column for each size."""
-    blocks = comm_results.grouped(result.rows, *comm_results.SERIES)
-    rows = []
-    for block in blocks:
-        first = block[0]
-        times = map(comm_results.median_text, block)
-        rows.append([comm_results.operation_text(first), first["transport"], first["workers"], *times])
-    sizes = [comm_results.size_text(row["bytes"]) for row in blocks[0]]
+    """Returns the opening table with all rows of --quick, which has no report."""
+    block = comm_overview.table(result, all_series=True)
     samples = min(row["samples"] for row in result.rows if comm_results.has_times(row))
-    notes = [
-        "neighbours: MPI neighbour collectives; auto: shared memory within a host",
-        "all_reduce has a fixed summation order; all_reduce_library is MPI_Allreduce",
-        *comm_results.noise_notes(result.rows),
-        f"At least {samples} samples each, all verified. `skewbench bench comm` times more.",
-    ]
-    title = f"Median time of one round on {counted(result.rows[0]['ranks'], 'MPI rank')}, by vector size"
-    return layout.Block(title, ["operation", "transport", "workers", *sizes], rows, labels=2, notes=notes)
+    block.notes.append("neighbours: MPI neighbour collectives; auto: shared memory within a host")
+    block.notes.append(f"At least {samples} samples each, all verified. `skewbench bench comm` times more.")
+    return block
 
 
-def report(result: comm_results.CommResult, folder: Path | None = None, formats: Sequence[str] = ()) -> None:
-    """Prints the findings of a result, and writes its report into `folder`, by default NAME-report beside it."""
+def report(
+    result: comm_results.CommResult, folder: Path | None = None, formats: Sequence[str] = (), printed_rows: str = ""
+) -> None:
+    """Prints the findings of a result, and writes its report into `folder`, by default NAME-report beside it.
+
+    `printed_rows`, the output of comm_bench, follows the opening table.
+    """
     folder = folder or result.path.with_name(f"{result.path.stem}-report")
-    layout.show(*comm_report.summary_tables(result), *map(layout.wrap, comm_report.findings(result)))
+    layout.show(
+        comm_overview.table(result),
+        *map(layout.wrap, comm_report.answer(result)),
+        *filter(None, [printed_rows]),
+        *comm_report.summary_tables(result),
+        *map(layout.wrap, comm_report.findings(result)),
+    )
     with spinner("Drawing the figures"):
         comm_report.write(result, folder, formats)
-    print(f"\nresult: {os.path.relpath(result.path)}")
+    print(f"\nresult: {os.path.relpath(result.path)}" if result.rows else "")
     print(f"report: {os.path.relpath(folder / 'report.html')}")
-    show_network(result)
+    if result.rows:
+        show_network(result)
 
 
 def show_network(result: comm_results.CommResult) -> None:

@@ -8,27 +8,34 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from skewbench.bench import codec_costs, comm_results, host_links
+from skewbench.bench import codec_costs, comm_results, host_links, peer_results
 from skewbench.bench.comm_results import SERIES, CommResult, grouped, has_times, size_text, why_noisy
-from skewbench.report.figure_style import DASHES, QUIET, distinct_styles, legend_below, log_ticks, panels, plt, ticker
+from skewbench.report.figure_style import (
+    DASHES,
+    INK,
+    QUIET,
+    distinct_styles,
+    legend_below,
+    log_ticks,
+    panels,
+    plt,
+    ticker,
+)
 from skewbench.report.figures import Drawing
 
 if TYPE_CHECKING:  # figure_style must be the first to import Matplotlib
     from matplotlib.axis import Axis
 
-MAX_LINES_WITH_CODECS = 10  # with more, codecs appear only in their own figure
 MAX_NAMED_HOSTS = 16  # on an axis of the link matrix
+PEER_MARKERS = "x+1*"
 ORANGE = "#d55e00"
 HOLLOW = {"markersize": 6, "markerfacecolor": "white"}  # covers the marker of a noisy row
 
 
 def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
     """Yields the figures that have data, with their names: sizes1, sizes2, ..., ranks, codecs and links."""
-    rows = _drawn_rows(result)
-    by_size = [
-        _with_several(grouped(members, *SERIES), "bytes") for members in grouped(rows, "memory", "ranks", "hosts")
-    ]
-    for number, lines in enumerate(filter(None, by_size), 1):
+    rows = comm_results.uncrowded([row for row in result.rows if has_times(row)])
+    for number, lines in enumerate(_lines_over_sizes(rows, result.peer_rows), 1):
         yield f"sizes{number}", _sizes(lines)
     by_ranks = _with_several(_lines_over_ranks(rows), "ranks")
     if by_ranks:
@@ -41,12 +48,20 @@ def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
         yield "links", _link_matrix(links)
 
 
-def _drawn_rows(result: CommResult) -> list[dict]:
-    """Returns the rows for the figures of times."""
-    rows = [row for row in result.rows if has_times(row)]
-    plain = [row for row in rows if ":" not in row["operation"]]
-    is_crowded = len(grouped(rows, "operation", "topology", "transport")) > MAX_LINES_WITH_CODECS
-    return plain if plain and is_crowded else rows
+def _lines_over_sizes(rows: list[dict], peer_rows: list[dict]) -> list[list[list[dict]]]:
+    """Returns the lines of a figure for each setting of ours. A peer's line joins the settings closest to its own."""
+    peers = [list(comm_results.by_size(series).values()) for series in grouped(peer_rows, "peer")]
+    peers = [timed for line in peers if (timed := list(filter(has_times, line)))]
+    settings = grouped(rows, "memory", "ranks", "hosts")
+    figures = []
+    for members in settings:
+        beside = [line for line in peers if any(each is members for each in peer_results.closest(line[0], settings))]
+        lines = grouped(members, *SERIES)
+        lines = (
+            [sorted(line, key=lambda row: row["bytes"]) for line in lines] if beside else _with_several(lines, "bytes")
+        )
+        figures.append(lines + beside)
+    return list(filter(None, figures or [peers]))
 
 
 def _with_several(lines: list[list[dict]], axis: str) -> list[list[dict]]:
@@ -65,8 +80,10 @@ def _lines_over_ranks(rows: list[dict]) -> list[list[dict]]:
 
 
 def _line_name(line: list[dict]) -> tuple[str, str]:
-    """Returns what a line times, and by which transport."""
+    """Returns what a line times, and by which transport. For a peer, the second says where it ran."""
     first = line[0]
+    if "peer" in first:
+        return first["peer"], comm_results.ranks_text(first)
     what = comm_results.operation_text(first)
     if len(grouped(line, "workers")) == 1 and any(row["workers"] > row["ranks"] for row in line):
         what += f", {first['workers']} workers"
@@ -77,15 +94,19 @@ def _line_name(line: list[dict]) -> tuple[str, str]:
 
 def _line_styles(lines: list[list[dict]]) -> dict[tuple[str, str], dict]:
     """Gives each operation a colour and each transport its dashes. A single operation has a colour per transport."""
-    names = list(dict.fromkeys(map(_line_name, lines)))
+    peers = [_line_name(line) for line in lines if "peer" in line[0]]
+    names = list(dict.fromkeys(_line_name(line) for line in lines if "peer" not in line[0]))
     operations = list(dict.fromkeys(what for what, _ in names))
     transports = sorted({transport for _, transport in names})
-    if len(operations) == 1:
-        return dict(zip(names, distinct_styles(len(names))))
+    if len(operations) <= 1:
+        return dict(zip(names + peers, distinct_styles(len(names + peers))))
     colours = dict(zip(operations, distinct_styles(len(operations))))
     styles = {}
     for what, transport in names:
         styles[what, transport] = colours[what] | {"linestyle": DASHES[transports.index(transport) % len(DASHES)]}
+    for number, name in enumerate(peers):  # the colours are taken
+        marker, dashes = PEER_MARKERS[number % len(PEER_MARKERS)], DASHES[number % len(DASHES)]
+        styles[name] = {"color": INK, "linewidth": 1, "linestyle": dashes, "marker": marker, "markersize": 4}
     return styles
 
 
@@ -103,7 +124,6 @@ def _finish_times(figure: plt.Figure, lines: list[list[dict]], styles: dict, tit
     figure.axes[0].set(yscale="log", ylabel="time per round")
     _label_times(figure.axes[0].yaxis)
     legend_below(figure, {", ".join(name): style for name, style in styles.items()})
-    caption = f"Medians with their 95 % intervals. {caption}"
     if any(why_noisy(row) for line in lines for row in line):
         caption += " Hollow points are noisy."
     return Drawing(figure, title, caption)
@@ -118,29 +138,49 @@ def _label_times(axis: Axis) -> None:
 
 
 def _sizes(lines: list[list[dict]]) -> Drawing:
-    """Each line is a series of sizes. All are on the same ranks."""
+    """Each line is a series of sizes. Ours come first, and are all on the same ranks."""
     has_overlap = any(line[0]["operation"] == "overlap" for line in lines)
+    peers = [line[0] for line in lines if "peer" in line[0]]
+    has_busbw = all(row["ranks"] and row["operation"] == "all_reduce" for row in peers)
     figure, axes, _ = panels(3 if has_overlap else 2, "size of a vector", width=3.2, height=2.8, gap=0.9)
     styles = _line_styles(lines)
     for line in lines:
         style, sizes = styles[_line_name(line)], [row["bytes"] for row in line]
-        _plot_times(axes[0], line, "bytes", style)
-        axes[1].plot(sizes, [comm_results.busbw(row) / 1e9 for row in line], clip_on=False, **style)
-        for row in filter(why_noisy, line):
-            axes[1].plot(row["bytes"], comm_results.busbw(row) / 1e9, clip_on=False, **style | HOLLOW)
+        times = [comm_results.mean_time(row) for row in line]
+        speeds = [(comm_results.busbw(row) if has_busbw else _algbw(row)) / 1e9 for row in line]
+        for panel, values in zip(axes, (times, speeds)):
+            panel.plot(sizes, values, clip_on=False, **style)
+            for row, value in zip(line, values):
+                if why_noisy(row):
+                    panel.plot(row["bytes"], value, clip_on=False, **style | HOLLOW)
         if line[0]["operation"] == "overlap":
             axes[2].plot(sizes, [100 * row["hidden_share"] for row in line], clip_on=False, **style)
-    axes[1].set(ylabel="busbw (GB/s)", ylim=(0, None), xscale="log")
+    axes[1].set(ylabel=f"{'busbw' if has_busbw else 'algbw'} (GB/s)", ylim=(0, None), xscale="log")
     if has_overlap:
         axes[2].set(ylabel="exchange hidden (%)", ylim=(0, 100))
     ticks = _spaced_sizes([row for line in lines for row in line])
     axes[0].set_xticks(ticks, [size_text(size) for size in ticks])
     axes[0].set_xticks([], minor=True)
-    caption = (
-        "There is one worker per rank, unless the legend says otherwise. "
-        "busbw then includes messages within a rank. A round that only passes pointers has none."
+
+    times_text = (
+        "Medians, since this older file has no means." if math.isnan(lines[0][0]["t_mean_s"]) else "Mean times."
+    )
+    if has_busbw:
+        caption = f"{times_text} busbw is the bytes on a worker's link over that time."
+    else:
+        caption = f"{times_text} algbw is the size over that time; busbw would need the peer's ranks and neighbours."
+    if len(peers) == len(lines):
+        return _finish_times(figure, lines, styles, "OSU and nccl-tests", caption)
+    caption += (
+        " There is one worker per rank, unless the legend says otherwise. "
+        "The bandwidth then includes messages within a rank. A round that only passes pointers has none."
     )
     return _finish_times(figure, lines, styles, f"On {comm_results.ranks_text(lines[0][0])}", caption)
+
+
+def _algbw(row: dict) -> float:
+    has_bandwidth = "peer" in row or not math.isnan(comm_results.busbw(row))
+    return row["bytes"] / comm_results.mean_time(row) if has_bandwidth else math.nan
 
 
 def _spaced_sizes(rows: list[dict]) -> list[int]:
@@ -171,7 +211,10 @@ def _ranks(lines: list[list[dict]]) -> Drawing:
     labels = [f"{ranks}" if is_one_host else f"{ranks}\n({count})" for ranks, count in hosts.items()]
     axes[0].set_xticks(list(hosts), labels)
     axes[0].set_xticks([], minor=True)
-    caption = "Unless the legend gives their number, the workers grow with the ranks; the table of rows has them."
+    caption = (
+        "Medians with their 95 % intervals. "
+        "Unless the legend gives their number, the workers grow with the ranks; the table of rows has them."
+    )
     return _finish_times(figure, lines, styles, "Scaling", caption)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import h5py
@@ -16,19 +16,22 @@ from skewbench.report.layout import time_text
 
 AXES = ("topology", "workers", "ranks", "operation", "transport", "memory", "bytes")  # what a sweep varies
 COLUMNS = {*AXES, "case", "verdict", "oversubscribed", "t_p50_s", "t_low_s", "t_high_s", "bandwidth", "limit_share"}
-SERIES = (*AXES[:-1], "hosts")  # rows that agree in these differ only in their size
+SERIES = (*AXES[:-1], "hosts", "timing")  # rows that agree in these differ only in their size
 # Older files lack these columns.
 LATER_COLUMNS = ("t_mean_s", "algbw", "busbw", "codec_error", "busiest_host_bytes", "reordered")
+MAX_SERIES_WITH_CODECS = 10  # with more, codecs appear only in their own table and figure
 SIZE_UNITS = {"GiB": 2**30, "MiB": 2**20, "KiB": 2**10, "GB": 10**9, "MB": 10**6, "KB": 10**3, "B": 1}
 
 
 @dataclass
 class CommResult:
-    """The contents of a result file."""
+    """The contents of a result file, and the output of OSU and nccl-tests that is shown beside it."""
 
     path: Path
     facts: dict[str, str]  # about the machine and the build
     rows: list[dict]
+    peer_rows: list[dict] = field(default_factory=list)  # from peer_results; the column `peer` names their series
+    peer_notes: list[str] = field(default_factory=list)  # on what their files lack, or what was left out
 
     @property
     def is_noisy(self) -> bool:
@@ -89,6 +92,7 @@ def read(path: str | Path) -> CommResult:
     columns["verdict"] = ["INVALID" if verdict == "MISTRUSTED" else verdict for verdict in columns["verdict"]]  # to 3.0
     for name in LATER_COLUMNS:
         columns.setdefault(name, [math.nan] * count)
+    columns.setdefault("timing", ["default"] * count)
     is_one_host = facts.get("placement", "").count(": ") == 1
     columns.setdefault("hosts", [1 if is_one_host else None] * count)
     return CommResult(Path(path), facts, [dict(zip(columns, values)) for values in zip(*columns.values())])
@@ -121,7 +125,7 @@ def operation_text(row: dict) -> str:
 
 def ranks_text(row: dict) -> str:
     """Says where a row ran: 8 ranks of 2 hosts, in device memory."""
-    text = counted(row["ranks"], "rank")
+    text = counted(row["ranks"], "rank") if row["ranks"] else "number of ranks unknown"
     if row["hosts"]:
         text += f" of {counted(row['hosts'], 'host')}"
     return text + (", in device memory" if row["memory"] == "device" else "")
@@ -135,14 +139,35 @@ def grouped(rows: list[dict], *axes: str) -> list[list[dict]]:
     return list(groups.values())
 
 
+def uncrowded(rows: list[dict]) -> list[dict]:
+    """Returns the rows without those of codecs and groups, if they would make too many series."""
+    plain = [row for row in rows if ":" not in row["operation"]]
+    is_crowded = len(grouped(rows, "operation", "topology", "transport")) > MAX_SERIES_WITH_CODECS
+    return plain if plain and is_crowded else rows
+
+
+def by_size(series: list[dict]) -> dict[int, dict]:
+    """Returns one row of a series for each size, in order. Among repeats, it is a failed one, or the median."""
+    chosen = {}
+    for repeats in grouped(series, "bytes"):
+        failed = [row for row in repeats if not has_times(row)]
+        chosen[repeats[0]["bytes"]] = failed[0] if failed else sorted(repeats, key=mean_time)[(len(repeats) - 1) // 2]
+    return dict(sorted(chosen.items()))
+
+
 def has_times(row: dict) -> bool:
     """Returns whether a row was timed, and no check has failed."""
     return row["verdict"] in ("PASSED", "NOISY", "UNVERIFIED")
 
 
+def mean_time(row: dict) -> float:
+    """Returns the time that a row's bandwidths are defined by: the mean, or the median in a file that has no means."""
+    return row.get("t_p50_s", math.nan) if math.isnan(row["t_mean_s"]) else row["t_mean_s"]
+
+
 def busbw(row: dict) -> float:
-    """Returns the bus bandwidth in bytes per second, or NaN. An older file has only that of the median time."""
-    return row["bandwidth"] if math.isnan(row["t_mean_s"]) else row["busbw"]
+    """Returns the bytes on a worker's link over mean_time(), or NaN."""
+    return row.get("bandwidth", math.nan) if math.isnan(row["t_mean_s"]) else row["busbw"]
 
 
 def why_noisy(row: dict) -> str:

@@ -24,7 +24,7 @@ SAME_WITHIN = 1.05
 WORDS = ("FASTER", "SLOWER", "SAME", "UNCLEAR")
 UNLIKE = {
     "OTHER GRAPH": "the edge lists differ, or an older result does not record its edges",
-    "OTHER METHOD": "a sample has different numbers of rounds, as with and without --iterations",
+    "OTHER METHOD": "--timing differs, or a sample has different numbers of rounds, as with and without --iterations",
 }
 
 
@@ -65,7 +65,7 @@ def comparison(a: CommResult, b: CommResult) -> str:
         notes.append(f"cases in one file only: {len(a.rows) - len(pairs)} in A, {len(b.rows) - len(pairs)} in B")
     tables[-1].notes = notes
     tally = ", ".join(f"{counts[word]} {word}" for word in dict.fromkeys([*WORDS, *counts]) if counts[word])
-    return "\n\n".join(filter(None, [heading, _differences(a, b), *map(layout.as_text, tables), f"B is {tally}"]))
+    return "\n\n".join(filter(None, [heading, differences(a, b), *map(layout.as_text, tables), f"B is {tally}"]))
 
 
 def require_comparable(a: CommResult, b: CommResult) -> None:
@@ -93,16 +93,20 @@ def require_within(a: CommResult, b: CommResult, percent: float) -> str:
     if missing and dropped and dropped != a.facts.get("dropped"):
         raise Error(f"B lacks {missing} of A's timed rows, and has dropped combinations: {dropped}")
     judged = [pair for pair in pairs if _is_judged(*pair)]
+    require_no_slower(judged, sum(map(has_times, b.rows)), percent)
+    return f"No row is slower by more than {percent:g} %. {len(judged)} of A's {len(a.rows)} rows could be judged."
+
+
+def require_no_slower(judged: list[tuple[dict, dict]], timed: int, percent: float) -> None:
+    """Raises Error if a pair is slower by more than `percent`, or if under half of B's `timed` rows are judged."""
     slower = [right["case"] for left, right in judged if not ratio_interval(left, right)[0] <= 1 + percent / 100]
     if slower:
         raise Error(f"slower by more than {percent:g} % in {len(slower)} of {len(judged)} rows: {first_few(slower)}")
-    timed = sum(map(has_times, b.rows))
     if not judged or 2 * len(judged) < timed:
         raise Error(
             f"only {len(judged)} of B's {timed} timed rows can be judged, and at least half must be: "
             "the others are noisy, have too few samples for an interval, or match no row of A"
         )
-    return f"No row is slower by more than {percent:g} %. {len(judged)} of A's {len(a.rows)} rows could be judged."
 
 
 def _is_judged(a: dict, b: dict) -> bool:
@@ -135,6 +139,8 @@ def _why_unlike(a: dict, b: dict) -> str:
     """Returns a key of UNLIKE if two rows of the same name measure different things, or else an empty string."""
     if "file:" in a["topology"] and not ("graph" in a and a["graph"] == b.get("graph")):
         return "OTHER GRAPH"
+    if a["timing"] != b["timing"]:
+        return "OTHER METHOD"
     if "rounds_per_sample" in a.keys() & b.keys() and a["rounds_per_sample"] != b["rounds_per_sample"]:
         return "OTHER METHOD"
     return ""
@@ -153,7 +159,7 @@ def _cells(a: dict, b: dict) -> list[str]:
     return [median_text(a), median_text(b), interval, word]
 
 
-def _differences(a: CommResult, b: CommResult) -> str:
+def differences(a: CommResult, b: CommResult) -> str:
     """Lists every attribute that differs."""
     lines = []
     for name in sorted({*a.facts, *b.facts}):

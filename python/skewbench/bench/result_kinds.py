@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.bench import comm, comm_report, comm_results, compare_comm
+from skewbench.bench import comm, comm_report, compare_comm, compare_peers, peer_results
 from skewbench.hdf5_file import open_hdf5
 from skewbench.report import layout
 
@@ -23,38 +23,34 @@ class Kind:
     compare: Callable[[Path, Path, float | None], None]  # takes --tolerance
 
 
-def _read_comm(files: list[Path]) -> comm_results.CommResult:
-    if len(files) > 1:
-        raise Error(
-            f"these are {len(files)} results of `bench comm`: name one, such as {files[-1]}, "
-            "or give two to `skewbench bench compare`"
-        )
-    return comm_results.read(files[0])
-
-
 def _comm_tables(files: list[Path]) -> dict[str, layout.Block]:
-    blocks = comm_report.tables(_read_comm(files))
+    blocks = comm_report.tables(peer_results.read(files))
     main = "codecs" if "codecs" in blocks else "rows"
     return {main: blocks[main], **blocks}
 
 
 def _compare_comm(a: Path, b: Path, tolerance: float | None) -> None:
-    results = comm_results.read(a), comm_results.read(b)
-    layout.show(compare_comm.comparison(*results))
-    compare_comm.require_comparable(*results)
+    results = peer_results.read([a]), peer_results.read([b])
+    if any(result.peer_rows for result in results):
+        layout.show(compare_peers.comparison(*results))
+        require_within = compare_peers.require_within
+    else:
+        layout.show(compare_comm.comparison(*results))
+        compare_comm.require_comparable(*results)
+        require_within = compare_comm.require_within
     if tolerance is not None:
-        layout.show(layout.wrap(compare_comm.require_within(*results, tolerance)))
+        layout.show(layout.wrap(require_within(*results, tolerance)))
 
 
 COMM = Kind(
     "`bench comm`",
-    find=lambda source: comm_results.find([source]),
+    find=peer_results.find,
     tables=_comm_tables,
-    report=lambda files, out, formats: comm.report(_read_comm(files), out, formats),
+    report=lambda files, out, formats: comm.report(peer_results.read(files), out, formats),
     compare=_compare_comm,
 )
 KINDS = (COMM,)
-TABLE_NAMES = ("codecs", "links", "rows")  # of all kinds
+TABLE_NAMES = ("overview", "peers", "codecs", "links", "rows", "peer-rows")  # of all kinds
 
 
 def identify(sources: Iterable[Path]) -> tuple[Kind, list[Path]] | None:

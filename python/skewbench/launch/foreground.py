@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO
 
 from skewbench.launch.launch import environment
@@ -45,10 +45,15 @@ def watch(process: subprocess.Popen, lines: Iterable[str]) -> Iterator[str]:
         yield f"{program}: {waiting}; a host may be cut off\n"
 
 
-def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
-    """Runs a program, stops any processes that it leaves behind, and returns its exit code as a shell would."""
+def run(
+    command: Sequence, quiet: bool = False, on_device: bool = False, reader: Callable[[IO[str]], None] | None = None
+) -> int:
+    """Runs a program, stops any processes that it leaves behind, and returns its exit code as a shell would.
+
+    A `reader` gets the program's standard output, in a thread, instead of the user.
+    """
     sys.stdout.flush()
-    stdout = subprocess.PIPE if sys.stdout.isatty() else None  # a terminal shows a spinner between two lines
+    stdout = subprocess.PIPE if reader or sys.stdout.isatty() else None  # a terminal shows a spinner between two lines
     process = subprocess.Popen(
         [str(part) for part in command],
         env=environment(on_device),
@@ -63,7 +68,7 @@ def run(command: Sequence, quiet: bool = False, on_device: bool = False) -> int:
     errors = _without_exit_report(watch(process, process.stderr))
     forwarders = [threading.Thread(target=sys.stderr.writelines, args=[errors], daemon=True)]
     if process.stdout:
-        forwarders.append(threading.Thread(target=_print_lines, args=[process.stdout], daemon=True))
+        forwarders.append(threading.Thread(target=reader or _print_lines, args=[process.stdout], daemon=True))
     for forwarder in forwarders:
         forwarder.start()
     try:

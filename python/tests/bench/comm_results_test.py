@@ -3,47 +3,12 @@
 import itertools
 import math
 
-import h5py
 import pytest
 
 from skewbench import Error
-from skewbench.bench import codec_costs, comm_figure, comm_report, comm_results, compare_comm, host_links
+from skewbench.bench import codec_costs, comm_figure, comm_overview, comm_report, comm_results, compare_comm, host_links
+from tests.bench.comm_rows import row, write
 from tests.fixture import FolderTest
-
-
-def row(time=1e-3, spread=0.01, **given):
-    """Returns a row whose median has an interval of +- spread."""
-    found = {
-        "topology": "ring",
-        "workers": 16,
-        "ranks": 2,
-        "hosts": 1,
-        "operation": "gossip",
-        "transport": "shared",
-        "memory": "host",
-        "bytes": 10**6,
-        "verdict": "PASSED",
-        "reason": "",
-        "t_p50_s": time,
-        "t_low_s": time * (1 - spread),
-        "t_high_s": time * (1 + spread),
-        "oversubscribed": 0,
-        "limit_share": 0.5,
-        "busiest_host_bytes": 0,
-        "codec_error": math.nan,
-        **given,
-    }
-    found.setdefault("bandwidth", 2.0 * found["bytes"] / time)
-    found["case"] = "comm:" + "/".join(str(found[axis]) for axis in comm_results.AXES)
-    return found
-
-
-def write(path, rows, **facts):
-    with h5py.File(path, "w") as file:
-        file.attrs.update({"bandwidth_limit": "9e9", "latency_s": "1.00000001e-06", **facts})
-        for name in rows[0]:
-            file[f"rows/{name}"] = [one[name] for one in rows]
-    return path
 
 
 class CommResultsTest(FolderTest):
@@ -73,6 +38,7 @@ class CommResultsTest(FolderTest):
         repeats = [row(time, rounds_per_sample=1) for time in (1e-3, 2e-3, 3e-3)]
         self.assertRegex(self.compare(repeats, repeats), "B is 3 SAME$")
         self.assertRegex(self.compare(repeats, [row(rounds_per_sample=64)]), "B is 1 OTHER METHOD$")
+        self.assertRegex(self.compare([row()], [row(timing="osu")]), "B is 1 OTHER METHOD$")
 
     def test_rows_are_matched_by_case(self):
         sizes = (4, 1000, 10**6, 64 * 10**6)
@@ -169,6 +135,46 @@ def test_a_noisy_row_is_hollow_in_time_and_in_bandwidth(tmp_path):
     comm_figure.plt.close("all")
     for panel in figure.axes:
         assert [list(line.get_xdata()) for line in panel.lines if line.get_markerfacecolor() == "white"] == [[4]]
+
+
+def test_both_panels_against_size_are_of_the_mean_time(tmp_path):
+    rows = [row(1e-3, bytes=size, t_mean_s=4e-3, busbw=2 * size / 4e-3) for size in (10**6, 2 * 10**6)]
+    figure = dict(comm_figure.drawings(comm_results.read(write(tmp_path / "comm.h5", rows))))["sizes1"].figure
+    comm_figure.plt.close("all")
+    assert [list(panel.lines[0].get_ydata()) for panel in figure.axes] == [[4e-3, 4e-3], [0.5, 1]]
+
+
+def series(times, **given):
+    return [row(1e-6 * time, bytes=size, **given) for size, time in zip((4, 2**20), times)]
+
+
+def test_the_opening_table_and_sentence_compare_equal_worker_counts(tmp_path):
+    rows = [
+        *series([1, 1], operation="all_reduce", workers=2),
+        *series([2, 900]),
+        *series([3, 600], transport="mpi"),
+        *series([50, 5000], topology="social_network", workers=32),
+        *series([8, 400], operation="all_reduce"),
+        *series([4, 800], operation="all_reduce_library"),
+    ]
+    result = comm_results.read(write(tmp_path / "comm.h5", rows))
+    table = comm_overview.table(result)
+    assert table.title == "Median time of one round in microseconds: 16 workers on 2 ranks of 1 host"
+    assert [table.header, *table.rows] == [
+        ["operation", "transport", "4 B", "1 MiB"],
+        ["gossip", "shared", "2.00", "900"],
+        ["gossip", "mpi", "3.00", "600"],
+        ["all_reduce", "shared", "8.00", "400"],
+        ["all_reduce_library", "shared", "4.00", "800"],
+    ]
+    assert "takes 0.50x the time of an all-reduce at 4 B, and 1.50x at 1 MiB" in comm_overview.finding(result)
+    result.rows[2].update(verdict="NOISY", reason="busy")
+    assert "takes 1.50x the time of an all-reduce at 1 MiB (" in comm_overview.finding(result)
+    result.rows[5].update(verdict="NOISY", reason="busy")
+    assert "These rows are noisy" in comm_overview.finding(result)
+    del result.rows[8:]
+    assert "different numbers of workers" in comm_overview.finding(result)
+    assert [cells[0] for cells in comm_overview.table(result).rows][:2] == ["all_reduce (2)", "gossip on ring (16)"]
 
 
 def codec_rows(**given):
@@ -302,5 +308,6 @@ def test_report_opens_a_result(cli, tmp_path):
     assert max(map(len, output.splitlines())) <= 80
     page = (tmp_path / "comm-report/report.html").read_text()
     assert page.count("<svg") == 2
+    assert output.startswith("Median time of one round") and page.index("Median time") < page.index("<svg")
     for text in ("4 Gbit/s", "b - d"):
         assert text in output and text in page

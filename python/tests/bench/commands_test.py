@@ -28,9 +28,9 @@ PROGRAMS = {
 
 def test_the_quick_table_has_two_ranks_on_one_core_and_says_so(cli, tmp_path):
     output = cli("bench", "comm", "--quick", "--seconds", "0.001", **ONE_CORE).stdout
-    assert "on 2 MPI ranks" in output
+    assert output.startswith("Median time of one round") and "2 ranks of 1 host" in output
     for transport in ("auto", "neighbours"):
-        assert re.search(rf"gossip on ring +{transport} +4( +[\d.]+ [um]?s\*){{2}}\n", output), output
+        assert re.search(rf"gossip( \(4\))? +{transport}( +[\d.]+\*){{2}}\n", output), output
     assert "more ranks than cores" in output
     assert "--network" not in output
     assert "the run was disturbed" in (tmp_path / "results/bench/comm-quick.network.csv").read_text()
@@ -119,6 +119,7 @@ def test_a_result_is_drawn_and_can_be_compared(cli):
     output = cli("bench", "comm", *"--operations all_reduce --ranks 1,2 --sizes 4,4K --seconds 0.001".split()).stdout
     result = re.search(r"^result: (results/bench/comm-\S+)\.h5$", output, re.MULTILINE)[1]
     assert f"report: {result}-report/report.html" in output
+    assert output.startswith("Median time of one round") and output.count(" status\n") == 2
     comparison = cli("bench", "compare", f"{result}.h5", f"{result}.h5").stdout
     assert len(re.findall(r"^4 (?:Ki)?B .*(SAME|UNCLEAR)$", comparison, re.MULTILINE)) == 4, comparison
 
