@@ -121,6 +121,7 @@ struct InputGradient {
 };
 
 /// factor, slope and shift of one channel from its sums of g and of g * (x - mean), which also give dbeta and dgamma.
+/// One thread per channel calls channel_gradient(), which writes all per-channel outputs.
 struct ChannelGradient {
   float factor, slope, shift;
 };
@@ -129,6 +130,10 @@ __device__ inline ChannelGradient channel_gradient(const Backward& a, float eps,
               rows = static_cast<float>(a.rows);
   a.dbeta[channel] = sums.values[0];
   a.dgamma[channel] = sums.values[1] * rstd;
+  if (a.mean_out) {
+    a.mean_out[channel] = a.mean[channel];
+    a.variance_out[channel] = a.variance_factor * a.variance[channel];
+  }
   return {factor, factor * rstd * rstd * (sums.values[1] / rows), factor * (sums.values[0] / rows)};
 }
 

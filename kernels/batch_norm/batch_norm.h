@@ -74,8 +74,15 @@ struct BasicBackward {
   T* dgamma;     ///< [c], like dbeta
   T* dbeta;
   bool frozen = false;  ///< the statistics are constants, as in ForwardInference
+  /// [c], or both null. They receive mean and variance_factor * variance, with which the caller updates its running
+  /// statistics. On a GPU, that saves two launches.
+  T* mean_out = nullptr;
+  T* variance_out = nullptr;
+  T variance_factor = 1;
   int64_t bytes_read() const { return 4 * (rows * problem.c * (problem.relu ? 3 : 2) + 3 * problem.c); }
-  int64_t bytes_written() const { return 4 * (rows * problem.c * (dresidual ? 2 : 1) + 2 * problem.c); }
+  int64_t bytes_written() const {
+    return 4 * (rows * problem.c * (dresidual ? 2 : 1) + (mean_out ? 4 : 2) * problem.c);
+  }
 };
 using Backward = BasicBackward<float>;
 template <class T>

@@ -212,6 +212,25 @@ TEST_P(BatchNormCudaBackward, AgainstReference) {
   EXPECT_GE(taken, 25);
 }
 
+void expect_statistics_passed_on(const Version<Backward>& version, bool is_frozen) {
+  for (const Case& at : {Case{5, 4}, Case{600, 36, true, true}}) {  // one block; several parts and tiles
+    const Expected e(at, is_frozen);
+    Call<Backward> on(at, e);
+    on.a.mean_out = on.out(at.c);
+    on.a.variance_out = on.out(at.c);
+    on.a.variance_factor = 1.25f;
+    on.run(version);
+    Floats scaled = e.variance;
+    for (float& value : scaled) value *= 1.25f;
+    EXPECT_TRUE(on.intact());
+    EXPECT_TRUE(same_bits(on.get(on.a.mean_out), e.mean));
+    EXPECT_TRUE(same_bits(on.get(on.a.variance_out), scaled));
+  }
+}
+TEST_P(BatchNormCudaBackward, PassesOnTheStatistics) {
+  expect_statistics_passed_on(GetParam().version, GetParam().is_frozen);
+}
+
 TEST_P(BatchNormCudaBackward, ExactOnIntegersAndDeterministic) {
   const Case at{1234, 20, true};
   Expected e(at, GetParam().is_frozen);
@@ -360,8 +379,10 @@ TEST(BatchNormCudnn, ForwardInference) {
   expect_vendor(forward_inference_versions().vendor(), expect_forward<ForwardInference>);
 }
 TEST(BatchNormCudnn, BackwardTraining) {
-  expect_vendor(backward_training_versions().vendor(),
-                [](const auto& version, const Case& at) { return expect_backward(version, at, false); });
+  expect_vendor(backward_training_versions().vendor(), [](const auto& version, const Case& at) {
+    expect_statistics_passed_on(version, false);
+    return expect_backward(version, at, false);
+  });
 }
 
 }  // namespace skewbench::batch_norm::batch_norm_cuda_test

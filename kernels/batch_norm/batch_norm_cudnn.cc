@@ -114,6 +114,11 @@ void backward_training(const Backward& a, void* workspace, device::Stream stream
   CUDNN_CALL(cudnnBatchNormalizationBackward(cudnn_on(stream), kMode, &kOne, &kZero, &kOne, &kZero, whole, a.x, whole,
                                              g, whole, a.dx, tensors.channels.get(), a.gamma, a.dgamma, a.dbeta,
                                              a.problem.eps, nullptr, nullptr));
+  if (!a.mean_out) return;
+  const auto channels = tensors.channels.get();
+  device::copy_on_device(a.mean_out, a.mean, 4 * a.problem.c, stream);
+  CUDNN_CALL(
+      cudnnAddTensor(cudnn_on(stream), &a.variance_factor, channels, a.variance, &kZero, channels, a.variance_out));
 }
 
 }  // namespace

@@ -217,6 +217,11 @@ void run_host(const Backward& a) {
   } else {
     backward<false>(a, a.dy);
   }
+  if (!a.mean_out) return;
+  for (int64_t j = 0; j < a.problem.c; ++j) {
+    a.mean_out[j] = a.mean[j];
+    a.variance_out[j] = a.variance_factor * a.variance[j];
+  }
 }
 
 }  // namespace skewbench::batch_norm

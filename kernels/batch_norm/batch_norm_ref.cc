@@ -76,6 +76,9 @@ void run_ref(const BasicBackward<T>& a) {
     }
     a.dgamma[j] = T(product);
     a.dbeta[j] = T(sum);
+    if (!a.mean_out) continue;
+    a.mean_out[j] = a.mean[j];
+    a.variance_out[j] = a.variance_factor * a.variance[j];
   }
 }
 

@@ -35,6 +35,17 @@ TEST(BatchNormRef, HandComputed) {
   EXPECT_EQ(dbeta[0], 1);
 }
 
+TEST(BatchNorm, BackwardPassesOnTheStatistics) {
+  const float x[] = {1, 5, 3, 9}, dy[] = {1, 0, 0, 0}, gamma[] = {4, 9}, mean[] = {2, 7}, variance[] = {1, 4};
+  const float unbiased[] = {2, 8};
+  for (void (*const run)(const Backward&) : {run_ref<float>, +[](const Backward& a) { run_host(a); }}) {
+    float dx[4], dgamma[2], dbeta[2], mean_out[2] = {}, variance_out[2] = {};
+    run({{2}, 2, x, nullptr, dy, mean, variance, gamma, dx, nullptr, dgamma, dbeta, false, mean_out, variance_out, 2});
+    EXPECT_TRUE(same_bits(mean_out, mean));
+    EXPECT_TRUE(same_bits(variance_out, unbiased));
+  }
+}
+
 TEST(BatchNormRef, GradientsMatchCentralDifferences) {
   for (bool relu : {false, true})
     for (bool frozen : {false, true}) {

@@ -7,7 +7,6 @@
 #include "kernels/batch_norm/batch_renorm.h"
 #include "kernels/evo_norm/evo_norm.h"
 #include "kernels/group_norm/group_norm.h"
-#include "kernels/mix/mix.h"
 
 namespace skewbench::train {
 namespace {
@@ -127,15 +126,12 @@ struct BatchNorm : Layer<T>, LayerContext {
     const T* const used_variance = frozen ? tensor(a.parameters, layer.variance) : variance.data();
     T* const dscale = is_affine ? tensor(a.gradient, layer.scale) : discarded.data();
     T* const dshift = is_affine ? tensor(a.gradient, layer.shift) : discarded.data() + c;
-    run(batch_norm::BasicBackward<T>{problem, rows, a.x, a.y, a.dy, used_mean, used_variance, scale, a.dx, a.dresidual,
-                                     dscale, dshift, frozen});
-    if (renormalises) run(batch_norm::BasicRenormaliseBackward<T>{c, r.data(), d.data(), dscale, dshift, dscale});
-    if (layer.mean < 0) return;
     // The optimiser reads the batch statistics from the gradient vector and updates the running ones.
-    copy(tensor(a.gradient, layer.mean), used_mean, c);
-    if (frozen) return copy(tensor(a.gradient, layer.variance), used_variance, c);
-    const mix::Input<T> unbiased{used_variance, 1, rows > 1 ? static_cast<T>(problem.unbiased_factor(rows)) : T(1)};
-    run(mix::Mix<T>{{&unbiased, 1}, c, tensor(a.gradient, layer.variance), 1});
+    const T unbiased = frozen || rows == 1 ? T(1) : static_cast<T>(problem.unbiased_factor(rows));
+    run(batch_norm::BasicBackward<T>{problem, rows, a.x, a.y, a.dy, used_mean, used_variance, scale, a.dx, a.dresidual,
+                                     dscale, dshift, frozen, tensor(a.gradient, layer.mean),
+                                     tensor(a.gradient, layer.variance), unbiased});
+    if (renormalises) run(batch_norm::BasicRenormaliseBackward<T>{c, r.data(), d.data(), dscale, dshift, dscale});
   }
   bool gradient_in_place() const override { return true; }
 };

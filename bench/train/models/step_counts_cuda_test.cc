@@ -100,7 +100,7 @@ TEST_F(StepCountsCuda, ResNet20TakesOneOperationWithItsGraph) {
 
 TEST_F(StepCountsCuda, OtherNormsAndLeNet) {
   EXPECT_EQ(count_step({"resnet20", "evo_norm", kCifar}, 32).operations, 153u);
-  EXPECT_EQ(count_step({"resnet20", "batch", kCifar}, 32).operations, 201u);
+  EXPECT_EQ(count_step({"resnet20", "batch", kCifar}, 32).operations, 159u);
   EXPECT_EQ(count_step({"lenet", "group", kCifar}, 32).operations, 31u);
 }
 
