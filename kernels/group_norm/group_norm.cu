@@ -8,11 +8,12 @@
 //                            warps can hide. Used if c / groups is not a multiple of 4.
 // v3 vectorised_persistent   A thread loads four channels per access and updates four means with one division.
 //                            A grid that just fills the GPU strides over samples and groups.
-//                            Used for groups too large for shared memory. With only a few large groups, SMs stay idle.
+//                            With only a few large groups, SMs stay idle.
 // v4 group_in_shared_memory  Copies the whole group to shared memory with concurrent cp.async, so v1's two passes add
 //                            no traffic. A thread reads only data that it copied itself, so no barrier is needed.
 // v5 fused_add_relu          v4 with the residual, the ReLU and the masking of dy fused in, which other versions do in
 //                            separate passes. Bit-identical to v4. Expected to be the fastest if a group fits.
+// v6 split_groups            Used for larger groups. group_norm_split.cu describes it, and the notes below omit it.
 //
 // Mapping    One block per sample and group (v3: several groups). Thread columns cover channels and thread
 //            rows cover pixels. A group has runs of k = c / groups contiguous floats at a stride of c.
@@ -190,13 +191,6 @@ __global__ void __launch_bounds__(kMaxThreads)
 }
 
 // --- v2 to v5 ------------------------------------------------------------------------------------------------------
-
-// Saves the statistics for the backward pass.
-template <int N>
-__device__ void save_statistics(const Forward& a, const ThreadPosition<N>& at, const Statistics& statistics) {
-  a.mean[at.group] = statistics.centre;
-  a.rstd[at.group] = statistics.rstd;
-}
 
 // Shared memory of statistics_of_moments().
 struct MomentsScratch {

@@ -103,12 +103,20 @@ __device__ inline Statistics statistics_from(float pivot, float mean, float vari
   return {centre, mean - (centre - pivot), 1.0f / sqrtf(variance + eps)};
 }
 
+/// Saves the statistics for the backward pass.
+template <int N>
+__device__ inline void save_statistics(const Forward& a, const ThreadPosition<N>& at, const Statistics& statistics) {
+  a.mean[at.group] = statistics.centre;
+  a.rstd[at.group] = statistics.rstd;
+}
+
 /// y = (x - centre) * scale + shift for the N channels that start at `channel`.
 /// gamma is null without affine parameters.
 template <int N>
 struct ScaleShift {
   float centre;
   Pack<N> scale, shift;
+  ScaleShift() = default;
   __device__ ScaleShift(const Statistics& statistics, const float* gamma, const float* beta, int64_t channel)
       : centre(statistics.centre), scale(broadcast<N>(1)), shift(broadcast<N>(0)) {
     if (gamma) {
@@ -139,6 +147,7 @@ template <int N>
 struct InputGradient {
   float mean, slope, shift;
   Pack<N> factor;
+  InputGradient() = default;
   __device__ InputGradient(float mean_, float rstd, const GradientMeans& means, const float* gamma, int64_t channel)
       : mean(mean_), slope(rstd * rstd * means.gx), shift(rstd * means.g), factor(broadcast<N>(1)) {
     if (gamma) factor = device::load<N>(gamma + channel);
@@ -159,6 +168,16 @@ template <int N>
 struct Element {
   Pack<N> x, g;
 };
+
+/// Adds an element's g and g * (x - mean) to the sums of its N channels.
+template <int N>
+__device__ inline void add_gradient(Sums<2 * N>& sums, const Element<N>& element, float mean) {
+#pragma unroll
+  for (int i = 0; i < N; ++i) {
+    sums.values[i] += element.g.values[i];
+    sums.values[N + i] = fmaf(element.g.values[i], element.x.values[i] - mean, sums.values[N + i]);
+  }
+}
 
 /// Shared memory of gradient_means().
 template <int N>
@@ -203,14 +222,7 @@ __device__ inline GradientMeans gradient_means(const Backward& a, const Shape& s
     Sums<2 * N> sums{};
     if (q < shape.packs)
 #pragma unroll 1
-      for (int64_t p = at.row; p < shape.pixels; p += at.rows) {
-        const Element<N> element = load(p, q);
-#pragma unroll
-        for (int i = 0; i < N; ++i) {
-          sums.values[i] += element.g.values[i];
-          sums.values[N + i] = fmaf(element.g.values[i], element.x.values[i] - mean, sums.values[N + i]);
-        }
-      }
+      for (int64_t p = at.row; p < shape.pixels; p += at.rows) add_gradient<N>(sums, load(p, q), mean);
     device::reduce_block_classes(sums, shape.columns, scratch.slots);
     if (threadIdx.x < shape.columns && q < shape.packs) group.merge(finish_channels(a, at, q, sums, rstd, partial));
     __syncthreads();  // frees the slots for the next packs

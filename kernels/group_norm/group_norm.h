@@ -27,7 +27,7 @@ struct Problem {
 /// Throws unless sizes are positive, c % groups == 0 and eps > 0.
 void check(const Problem& problem);
 
-/// Also saves mean and rstd for the backward pass. y may alias x. On the host and in v5 it may also alias the residual.
+/// Also saves mean and rstd for the backward pass. y may alias x; on the host and from v5 on, also the residual.
 template <class T>
 struct BasicForward {
   Problem problem;

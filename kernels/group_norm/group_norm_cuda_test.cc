@@ -1,6 +1,7 @@
 // Compares every CUDA version with the double reference: awkward group sizes, all flags,
 // means much larger than the spread, and in-place calls.
 #include "kernels/group_norm/group_norm_cases.h"
+#include "kernels/group_norm/group_norm_split.h"
 
 namespace skewbench::group_norm::group_norm_cuda_test {
 
@@ -209,7 +210,7 @@ TEST_P(GroupNormCudaBackward, UnrequestedOutputsAreNotWritten) {
   less.dresidual = nullptr;
   less.dgamma = nullptr;
   less.dbeta = nullptr;
-  EXPECT_EQ(GetParam().workspace_bytes(less), 0);
+  EXPECT_EQ(GetParam().workspace_bytes(less), GetParam().number == 6 ? 4 * part_floats(less) : 0);
   run_version(GetParam(), "group_norm backward", less);
   EXPECT_TRUE(same_bits(other.get(less.dx), apart.get(apart.a.dx)));
   for (const auto output : {&Backward::dresidual, &Backward::dgamma, &Backward::dbeta})
@@ -226,6 +227,54 @@ TEST_P(GroupNormCudaBackward, NanStaysInItsGroup) {
   for (std::size_t i = 0; i < dx.size(); ++i) ASSERT_EQ(std::isnan(dx[i]), i % 32 < 16) << i;
   for (std::size_t c = 0; c < 32; ++c)
     EXPECT_TRUE(std::isnan(dgamma[c]) == (c == 4) && std::isnan(dbeta[c]) == (c == 4)) << c;
+}
+
+// --- groups of several parts ---------------------------------------------------------------------------------------
+
+const auto& split_forward() { return device::find_version(forward_versions(), "split_groups"); }
+const auto& split_backward() { return device::find_version(backward_versions(), "split_groups"); }
+
+TEST(GroupNormCudaSplit, AgainstReference) {
+  NEEDS_DEVICE();
+  struct Parts {
+    Case at;
+    int64_t forward, backward;
+  };
+  const Parts all[] = {{{problem(2049, 8, 2, 7), 2}, 2, 3},          // a shorter last run
+                       {{problem(700, 12, 1, 3), 2, 1e4, 1}, 2, 3},  // an idle column, and a large mean
+                       {{problem(65, 264, 2, 5), 2}, 4, 6},          // a second tile of one pack
+                       {{problem(290, 128, 1, 3)}, 5, 10},           // more runs than rows of threads
+                       {{problem(1, 33 * 128 + 4, 1, 6)}, 34, 34},   // more parts than lanes
+                       {{problem(3900, 68, 1, 1)}, 33, kMaxRuns}};   // longer runs, which take several iterations
+  for (const auto& [at, forward, backward] : all) {
+    EXPECT_EQ(make_split(at.problem, kForwardPacks).parts(), forward) << at.text();
+    EXPECT_EQ(make_split(at.problem, kBackwardPacks).parts(), backward) << at.text();
+    EXPECT_TRUE(expect_forward(split_forward(), at) && expect_backward(split_backward(), at));
+  }
+}
+
+// In place, the block with a group's first element overwrites the pivot while the others run.
+TEST(GroupNormCudaSplit, ASampleAloneAndInPlaceIsBitIdentical) {
+  NEEDS_DEVICE();
+  const Case at{problem(300, 64, 2, 7), 2};
+  const Expected e(at);
+  const auto first_sample = [&](const OnDevice& on, const float* array) {
+    std::vector<float> values = on.get(array);
+    values.resize(values.size() / 2);
+    return values;
+  };
+  ForwardOnDevice forward(at, e), forward_alone(at, e);
+  forward_alone.a.n = 1;
+  forward_alone.a.y = over(forward_alone.a.x);
+  forward.run(split_forward());
+  forward_alone.run(split_forward());
+  EXPECT_TRUE(same_bits(first_sample(forward_alone, forward_alone.a.y), first_sample(forward, forward.a.y)));
+  BackwardOnDevice backward(at, e), backward_alone(at, e);
+  backward_alone.a.n = 1;
+  backward_alone.a.dx = over(backward_alone.a.dy);
+  backward.run(split_backward());
+  backward_alone.run(split_backward());
+  EXPECT_TRUE(same_bits(first_sample(backward_alone, backward_alone.a.dx), first_sample(backward, backward.a.dx)));
 }
 
 // --- grid-stride loops, limits, rejected problems ------------------------------------------------------------------
@@ -265,7 +314,7 @@ TEST(GroupNormCudaErrors, MessagesGiveTheReason) {
     return backward_versions()[static_cast<std::size_t>(version - 1)].why_not(
         {p, n, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}});
   };
-  for (int version = 1; version <= 5; ++version) {
+  for (int version = 1; version <= 6; ++version) {
     EXPECT_EQ(forward(version, problem(4, 8, 2)), "");
     EXPECT_EQ(forward(version, problem(0, 8, 2)),
               "2 samples of 0 pixels, 8 channels, 2 groups: sizes must be positive");
@@ -285,7 +334,10 @@ TEST(GroupNormCudaErrors, MessagesGiveTheReason) {
   EXPECT_EQ(forward(3, problem(4, 8, 2), 65536), "");
   EXPECT_EQ(forward(3, problem(4, 8, 2), int64_t{1} << 31),
             "2147483648 samples of 2 groups are more than 2147483647 groups in all");
-  for (const int version : {3, 4, 5}) {
+  EXPECT_EQ(forward(6, problem(4, 8, 2), 65536), "");
+  EXPECT_EQ(forward(6, problem(4096, 8, 2), int64_t{1} << 29),
+            "536870912 samples of 2 groups in 2 parts each are more than a grid's 2147483647 blocks");
+  for (const int version : {3, 4, 5, 6}) {
     const char why[] = "6 channels in 2 groups: 16-byte accesses need a multiple of 4 in each";
     EXPECT_EQ(forward(version, problem(4, 6, 2)), why);
     EXPECT_EQ(backward(version, problem(4, 6, 2)), why);

@@ -1,6 +1,7 @@
 #include "kernels/group_norm/group_norm.h"
 
 #include "kernels/device/choice.h"
+#include "kernels/group_norm/group_norm_split.h"
 
 namespace skewbench::group_norm {
 namespace {
@@ -30,6 +31,14 @@ std::string check_blocks(const Problem& p, int64_t n) {
 std::string check_items(const Problem& p, int64_t n) {
   if (product({n, p.groups}) <= kMaxBlocks) return "";
   return fmt::format("{} samples of {} groups are more than {} groups in all", n, p.groups, kMaxBlocks);
+}
+
+template <class Arguments>
+std::string check_parts(const Arguments& a) {
+  const int64_t parts = split_of(a).parts();
+  if (a.n * a.problem.groups * parts <= kMaxBlocks) return "";
+  return fmt::format("{} samples of {} groups in {} parts each are more than a grid's {} blocks", a.n, a.problem.groups,
+                     parts, kMaxBlocks);
 }
 
 std::string check_quads(const Problem& p, std::initializer_list<const void*> pointers) {
@@ -72,9 +81,10 @@ template <int version, class Arguments>
 std::string why_not(const Arguments& a) {
   const Problem& p = a.problem;
   return device::first_error(
-      [&] { return check_sizes(p, a.n); }, [&] { return version == 3 ? "" : check_blocks(p, a.n); },
+      [&] { return check_sizes(p, a.n); }, [&] { return version == 3 || version == 6 ? "" : check_blocks(p, a.n); },
       [&] { return check_items(p, a.n); }, [&] { return version >= 3 ? check_quads(a) : ""; },
-      [&] { return version >= 4 ? check_fits(p, arrays(a)) : ""; }, [&] { return check_use(a, version == 5); });
+      [&] { return version == 4 || version == 5 ? check_fits(p, arrays(a)) : ""; },
+      [&] { return version == 6 ? check_parts(a) : ""; }, [&] { return check_use(a, version >= 5); });
 }
 
 // Scratch memory for the per-sample sums of dgamma and dbeta.
@@ -86,8 +96,9 @@ const device::Version<Arguments> kVersions[] = {{1, "two_pass", why_not<1>, part
                                                 {2, "welford_shuffles", why_not<2>, partial_bytes, launch<2>},
                                                 {3, "vectorised_persistent", why_not<3>, partial_bytes, launch<3>},
                                                 {4, "group_in_shared_memory", why_not<4>, partial_bytes, launch<4>},
-                                                {5, "fused_add_relu", why_not<5>, partial_bytes, launch<5>}};
-constexpr device::Preferred kPreferred{{"fused_add_relu", "vectorised_persistent", "welford_shuffles"}};
+                                                {5, "fused_add_relu", why_not<5>, partial_bytes, launch<5>},
+                                                {6, "split_groups", why_not<6>, split_bytes, launch<6>}};
+constexpr device::Preferred kPreferred{{"fused_add_relu", "split_groups", "welford_shuffles"}};
 
 }  // namespace
 
