@@ -12,6 +12,7 @@ from pathlib import Path, PurePosixPath
 OLDER_FILES = "tools/older_files.txt"
 # CI has no CUDA toolkit, whose headers these need.
 CUDA_CODE = ("_cuda.cc", "_cudnn.cc", "_nccl.cc")
+CUDA_FOLDER = "tools/emulator/tests/"
 
 
 def new_files(root: Path, paths: list[str]) -> list[str]:
@@ -27,7 +28,7 @@ def new_files(root: Path, paths: list[str]) -> list[str]:
 
 
 def is_tidied(path: str) -> bool:
-    return path.endswith((".cc", ".h")) and not path.endswith(CUDA_CODE)
+    return path.endswith((".cc", ".h")) and not path.endswith(CUDA_CODE) and not path.startswith(CUDA_FOLDER)
 
 
 def needs_annotations(path: str) -> bool:

@@ -86,6 +86,11 @@ void async_copy(Thread& thread, uint32_t shared_address, uint64_t global_address
   const AsyncCopy copy{shared_address, bytes, global_address, std::min(source_bytes, bytes), location};
   if ((modes & kCounts) != 0 && copy.source_bytes > 0)
     count_access(block.counts, block.launch->number, global_address, copy.source_bytes, Access::read);
+  if ((modes & kWarpCounts) != 0) {
+    if (copy.source_bytes > 0)
+      block.trace.access(me.number, location->ptx_line, Space::global, global_address, copy.source_bytes);
+    block.trace.access(me.number, location->ptx_line, Space::shared, shared_address, bytes);
+  }
   if (block.has_checks) {
     check_alignment(block, me, copy);
     inspect_copy(block, me, copy);

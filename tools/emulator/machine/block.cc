@@ -124,6 +124,7 @@ bool Block::run(uint64_t linear_index) {
   }
   std::memset(shared, 0xFF, launch->shared_bytes);
   if (has_checks) checks.start_block(static_cast<uint32_t>(threads.size()), launch->shared_bytes);
+  if ((modes & kWarpCounts) != 0) trace.start_block(threads.size());
   timed_out = false;
   runs.fetch_add(1, std::memory_order_relaxed);
   live = static_cast<uint32_t>(threads.size());
@@ -139,6 +140,7 @@ bool Block::run(uint64_t linear_index) {
   switch_context(scheduler_, first.context);
   is_in_fibre = false;
   current_block = nullptr;
+  if (is_ok_ && (modes & kWarpCounts) != 0) trace.replay(counts);
   if (is_ok_) return true;
   idle_.clear();  // abandons the work of the other fibres
   for (const auto& fibre : fibres_) {

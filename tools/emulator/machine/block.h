@@ -16,6 +16,7 @@
 #include "tools/emulator/machine/findings.h"
 #include "tools/emulator/machine/settings.h"
 #include "tools/emulator/machine/thread.h"
+#include "tools/emulator/machine/warp_trace.h"
 
 namespace skewbench::cuda_on_cpu {
 
@@ -154,7 +155,8 @@ struct Block {
   uint64_t number = 0;  ///< linear index in the grid, x varying fastest
   std::array<uint32_t, 3> index{};
   bool has_checks = false;
-  Counts counts;  ///< summed over the launch's blocks on this OS thread
+  Counts counts;    ///< summed over the launch's blocks on this OS thread
+  WarpTrace trace;  ///< only with kWarpCounts
   BlockChecks checks{kMaxSharedBytes};
   std::atomic<bool> timed_out = false;   ///< set by the watchdog
   std::atomic<uint64_t> runs = 0;        ///< number of blocks run, for the watchdog

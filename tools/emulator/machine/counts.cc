@@ -52,6 +52,8 @@ void Counts::add(const Counts& other) {
   global_bytes_written += other.global_bytes_written;
   distinct_bytes_read += other.distinct_bytes_read;
   distinct_bytes_written += other.distinct_bytes_written;
+  sectors.add(other.sectors);
+  wavefronts.add(other.wavefronts);
 }
 
 void count_access(Counts& counts, uint32_t launch, uint64_t address, uint32_t bytes, Access access) {

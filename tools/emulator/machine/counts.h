@@ -1,9 +1,24 @@
-// Counts the instructions and requested bytes of kernel launches, for the benchmarks and tests.
+// Counts the instructions, requested bytes, sectors and bank conflicts of kernel launches, for benchmarks and tests.
 #pragma once
 
 #include <cstdint>
 
 namespace skewbench::cuda_on_cpu {
+
+/// The cost of accesses to one memory space. A request is one instruction executed by one warp.
+struct Transactions {
+  uint64_t requests = 0;
+  uint64_t actual = 0;
+  uint64_t ideal = 0;  ///< with perfect coalescing, or without bank conflicts
+
+  void add(const Transactions& other) {
+    requests += other.requests;
+    actual += other.actual;
+    ideal += other.ideal;
+  }
+  /// 1 is ideal, and also the result without requests.
+  double ratio() const { return ideal == 0 ? 1 : static_cast<double>(actual) / static_cast<double>(ideal); }
+};
 
 /// Totals over all threads of a launch.
 struct Counts {
@@ -12,12 +27,19 @@ struct Counts {
   uint64_t global_bytes_read = 0, global_bytes_written = 0;
   /// Each byte of global memory counts once per launch.
   uint64_t distinct_bytes_read = 0, distinct_bytes_written = 0;
+  /// The 32-byte sectors of global memory that requests touch. Ideally, a request's distinct bytes fill its sectors.
+  Transactions sectors;
+  /// Passes through the 32 banks of shared memory. Those beyond the ideal are bank conflicts.
+  Transactions wavefronts;
 
   void add(const Counts& other);
 };
 
 /// Enables counting for subsequent launches, which slows them down.
 inline bool counts_launches = false;
+
+/// Together with counts_launches, also counts sectors and wavefronts, which slows launches down further.
+inline bool counts_warps = false;
 
 /// While set, kernels are not executed, so that the stream_operations of a large problem can be counted quickly.
 inline bool skips_kernels = false;

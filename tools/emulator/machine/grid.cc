@@ -48,6 +48,7 @@ void run_grid(Launch& launch) {
   if (skips_kernels) return;
   const Settings& s = settings();
   modes = (s.checks ? uint32_t{kChecks} : 0u) | (counts_launches ? uint32_t{kCounts} : 0u);
+  if (counts_launches && counts_warps) modes |= kWarpCounts;
   static uint32_t launches = 0;
   launch.number = ++launches;
   const BlockOrder order(launch.blocks(), s);

@@ -171,8 +171,10 @@ void inspect(Thread& thread, Space space, uint64_t address, uint32_t bytes, Acce
       space = Space::local;
     }
   }
-  if ((modes & kCounts) != 0 && space == Space::global)
-    count_access(block.counts, block.launch->number, what.address, bytes, access);
+  if ((modes & kCounts) != 0 && space != Space::local) {
+    if (space == Space::global) count_access(block.counts, block.launch->number, what.address, bytes, access);
+    if ((modes & kWarpCounts) != 0) block.trace.access(me.number, location->ptx_line, space, what.address, bytes);
+  }
   if (!block.has_checks) return;
   if (block.timed_out.load(std::memory_order_relaxed)) block.stop_on_timeout(me, location);
   if (address % bytes != 0)
@@ -197,7 +199,11 @@ void fence(Thread& thread) {
                                         block.checks.order);
 }
 
-void count_instructions(Thread& thread, uint32_t instructions) { thread.block->counts.instructions += instructions; }
+void count_instructions(Thread& thread, uint32_t instructions, uint32_t ptx_line) {
+  Block& block = *thread.block;
+  block.counts.instructions += instructions;
+  if ((modes & kWarpCounts) != 0) block.trace.enter_basic_block(block.self(thread).number, ptx_line);
+}
 
 void declare_local(Thread& thread, const void* begin, uint32_t bytes) {
   std::vector<LocalArray>& locals = thread.block->self(thread).locals;

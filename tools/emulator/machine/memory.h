@@ -60,8 +60,8 @@ struct Memory {
   }
 
   /// Called at the start of each basic block.
-  void count(uint32_t instructions) const {
-    if (__builtin_expect(mode_bits & kCounts, 0)) count_instructions(thread, instructions);
+  void count(uint32_t instructions, uint32_t ptx_line) const {
+    if (__builtin_expect(mode_bits & kCounts, 0)) count_instructions(thread, instructions, ptx_line);
   }
 };
 

@@ -30,7 +30,7 @@ struct Thread {
 // --- modes -------------------------------------------------------------------------------------------------------
 
 /// Bits of `modes`, which enable checking and counting. Read at every access and set between launches.
-enum Mode : uint32_t { kChecks = 1, kCounts = 2 };
+enum Mode : uint32_t { kChecks = 1, kCounts = 2, kWarpCounts = 4 };
 extern uint32_t modes;
 
 /// Device addresses are inaccessible to the host. The data for `address` is stored at address + device_offset.
@@ -78,7 +78,7 @@ struct Vector {
 };
 
 /// Counts the instructions of a basic block. Called at the start of each one if modes & kCounts.
-void count_instructions(Thread& thread, uint32_t instructions);
+void count_instructions(Thread& thread, uint32_t instructions, uint32_t ptx_line);
 
 /// Registers a .local array for bounds checks. cvta.local and cvta.to.local are the identity.
 void declare_local(Thread& thread, const void* begin, uint32_t bytes);

@@ -175,17 +175,17 @@ void Emitter::emit_registers() {
 
 /// Counts the instructions from statement `index` to the end of its basic block, if a block begins there.
 void Emitter::count_block(size_t index) {
-  unsigned count = 0;
+  unsigned count = 0, ptx_line = 0;
   for (size_t i = index; i < function_.statements.size(); ++i) {
     const Statement& statement = function_.statements[i];
     if (statement.kind == Statement::Kind::label) break;
     if (statement.kind != Statement::Kind::instruction) continue;
-    ++count;
+    if (count++ == 0) ptx_line = statement.origin.ptx_line;
     if (statement.words[0] == "bra" || statement.words[0] == "brx" || statement.words[0] == "ret" ||
         statement.words[0] == "exit")
       break;
   }
-  if (count > 0) line(fmt::format("memory.count({});", count));
+  if (count > 0) line(fmt::format("memory.count({}, {});", count, ptx_line));
 }
 
 void Emitter::emit_statement(size_t index) {
