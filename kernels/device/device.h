@@ -27,7 +27,7 @@ struct Properties {
   bool is_on_cpu = false;   ///< translated kernels run on the CPU, so timings are not GPU timings
 };
 
-/// Returns why CUDA cannot run (no device, a driver older than the toolkit, a device below sm_80), or "" if it can.
+/// Returns why CUDA cannot run (no device, a driver older than the toolkit, a device below sm_70), or "" if it can.
 std::string why_unusable();
 
 /// Whether the program is linked with cuDNN.
