@@ -87,8 +87,8 @@ def test_the_stored_sweeps_have_their_cases_and_estimates(configs_of, name, coun
 
 
 def test_figure_4_has_three_runs_in_the_authors_set_up(configs_of):
-    page = (paths.ROOT / "results/summaries/relaysum.md").read_text(encoding="utf-8")
-    selection = re.search(r"--variant relaysum-figure4\W+--only '(.*?)'(?:\W+--skip '(.*?)')?", page).groups("")
+    page = (paths.ROOT / "jobs/papers/relaysum-table2.toml").read_text(encoding="utf-8")
+    selection = re.search(r"--variant relaysum-figure4\W+--only '(.*?)'\W+--skip '(.*?)'", page).groups()
     configs = configs_of(published.sweep_files("relaysum-table2", variant="relaysum-figure4"), *selection)
     names = ("model", "pixels", "algorithm", "skew", "lr", "momentum", "epochs")
     assert [[config[name].partition("@")[0] for name in names] for config in configs] == [
