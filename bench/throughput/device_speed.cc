@@ -157,9 +157,13 @@ bool measure(const ModelConfig& c, const SpeedOptions& options, const Settings& 
   }
   bool is_plausible = true;
   if (peaks) {
-    for (const bool is_alone : {true, false})
-      is_plausible &= print_device_row(c.name(), run.architecture(), options.batch, is_alone ? 1 : options.workers,
-                                       median(steps[is_alone]), peak, peaks->bytes_per_second);
+    for (const bool is_alone : {true, false}) {
+      const bool is_valid =
+          print_device_row(c.name(), run.architecture(), options.batch, is_alone ? 1 : options.workers,
+                           median(steps[is_alone]), peak, peaks->bytes_per_second);
+      if (is_valid) fmt::print("{}", format_interval(steps[is_alone]));
+      is_plausible &= is_valid;
+    }
     if (is_plausible)
       fmt::print("       device ms: forward {:.3f}, backward {:.3f}, update {:.3f}, mix {:.3f}\n",
                  median(phases[kDeviceForward]), median(phases[kDeviceBackward]), median(phases[kDeviceUpdate]),

@@ -172,6 +172,7 @@ bool measure(const ModelConfig& c, const SpeedOptions& options, double peak) {
   }
   fmt::print("{:<7}{:<28}{:>7.0f}{:>8.1f}{:>7.1f}{:>8.2f}{:>8.2f}{:>7.3f}\n", "PASSED", c.name(), samples / seconds,
              1e-9 * rate, 100 * rate / peak, 1e3 * median(forwards), 1e3 * median(backwards), 1e3 * median(updates));
+  fmt::print("{}", format_interval(steps));
   if (options.layers) {
     fmt::print("    first step {:.0f} ms, {:.2f} MFLOP per sample\n", 1e3 * first,
                1e-6 * architecture.flops_per_sample());

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <map>
 #include <string>
@@ -112,7 +113,9 @@ struct Row {
     fmt::print("{:<16}{:>8.2f}", "", step);
     for (std::size_t phase = 0; phase < kPhases; ++phase)
       fmt::print("{:>8.2f}", milliseconds([phase](const Measured& measured) { return measured.phases[phase]; }));
-    fmt::print("\n");
+    std::vector<double> seconds(all.size());
+    std::transform(all.begin(), all.end(), seconds.begin(), [](const Measured& measured) { return measured.step; });
+    fmt::print("\n{}", format_interval(seconds));
     return true;
   }
 

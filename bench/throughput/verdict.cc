@@ -4,6 +4,7 @@
 
 #include <cmath>
 
+#include "bench/harness/sample_stats.h"
 #include "bench/throughput/clock.h"
 #include "bench/train/tasks/make_task.h"
 #include "kernels/base/aligned.h"
@@ -80,6 +81,12 @@ std::string requirement(const std::string& what, bool is_reached) {
 std::string format_cpu_utilisation(double cpu_utilisation) {
   return fmt::format("# CPU utilisation per rank: {:.1f} %{}.\n", 100 * cpu_utilisation,
                      cpu_utilisation >= kMinCpuUtilisation ? "" : ": NOISY, timings are unreliable");
+}
+
+std::string format_interval(const std::vector<double>& seconds) {
+  if (seconds.size() < 6) return "";
+  const harness::SampleStats stats = harness::summarise(seconds);
+  return fmt::format("#      95 % interval of a step: {:.4f} to {:.4f} ms\n", 1e3 * stats.low, 1e3 * stats.high);
 }
 
 }  // namespace skewbench::train

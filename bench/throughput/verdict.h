@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "base/compare.h"
 #include "bench/train/settings/settings.h"
@@ -27,5 +28,8 @@ std::string requirement(const std::string& what, bool is_reached);
 
 /// Returns a line that reports the CPU utilisation and flags a busy machine.
 std::string format_cpu_utilisation(double cpu_utilisation);
+
+/// Returns a line with the 95 % interval of the median of these steps, or "" if they are too few for one.
+std::string format_interval(const std::vector<double>& seconds);
 
 }  // namespace skewbench::train
