@@ -161,8 +161,8 @@ class CommandsTest(FolderTest):
         self.assertEqual((self.folder / "out/comm.txt").read_text().count('"ranks share a GPU"'), 6)
 
     def test_the_profiled_kernels_exist(self):
-        names, driver = re.findall(r"regex:(\w+)", self.commands), (BUILD / "bin/train").read_bytes()
-        self.assertEqual(len(names), 8)
+        names, driver = re.findall(r"regex:(\w+?)(?:_kernel)? ", self.commands), (BUILD / "bin/train").read_bytes()
+        self.assertEqual(len(names), 15)
         self.assertEqual([name for name in names if not re.search(rf"{name}\w*_kernel".encode(), driver)], [])
 
 
