@@ -22,7 +22,7 @@ import numpy
 import pandas
 
 from skewbench import Error
-from skewbench.bench import comm_results, peer_results
+from skewbench.bench import comm_results, compute_results, peer_results, result_kinds
 from skewbench.launch import processors
 from skewbench.paths import IN_CLONE, ROOT
 from skewbench.pytorch import assignments
@@ -337,6 +337,7 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
 
         Results of `skewbench bench comm` give one row per case instead: `file`, and the columns of docs/schema.md.
         The output of OSU or nccl-tests gives those that apply, and names each series in the column `peer`.
+        So do those of `bench kernels`, `train` and `gpu`, with the columns that docs/compute_reports.md names.
 
     Raises:
         Error: if a path matches nothing, if no file can be read, or if no run has values `by` class or worker.
@@ -346,6 +347,12 @@ def read(paths: str | os.PathLike | Iterable[str | os.PathLike], by: str | None 
     if isinstance(paths, (str, os.PathLike)):
         paths = [paths]
     files = [file for path in paths for file in _expand(path)]
+    is_compute = all(compute_results.find(Path(file)) for file in files)
+    found = result_kinds.identify(map(Path, files)) if is_compute else None  # a folder may have other results too
+    if found and found[0] is result_kinds.COMPUTE:
+        if by:
+            raise Error(f"results of a benchmark have no values by {by}")
+        return pandas.DataFrame(compute_results.records(compute_results.read(found[1])))
     logs = [file for file in files if peer_results.is_peer_output(file)]
     benchmarks = comm_results.find(file for file in files if file not in logs)
     if benchmarks or (logs and logs == files):

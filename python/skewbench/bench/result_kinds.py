@@ -7,8 +7,19 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from skewbench import Error
-from skewbench.bench import comm, comm_report, compare_comm, compare_peers, peer_results
+from skewbench.bench import (
+    comm,
+    comm_report,
+    compare_comm,
+    compare_compute,
+    compare_peers,
+    compute_report,
+    compute_results,
+    compute_tables,
+    peer_results,
+)
 from skewbench.hdf5_file import open_hdf5
+from skewbench.launch.progress import note
 from skewbench.report import layout
 
 
@@ -49,24 +60,34 @@ COMM = Kind(
     report=lambda files, out, formats: comm.report(peer_results.read(files), out, formats),
     compare=_compare_comm,
 )
-KINDS = (COMM,)
-TABLE_NAMES = ("overview", "peers", "codecs", "links", "rows", "peer-rows")  # of all kinds
+COMPUTE = Kind(
+    "`bench kernels`, `train` or `gpu`",
+    find=compute_results.find,
+    tables=lambda files: compute_tables.tables(compute_results.read(files)),
+    report=compute_report.report,
+    compare=compare_compute.compare,
+)
+KINDS = (COMM, COMPUTE)
+TABLE_NAMES = ("overview", "peers", "codecs", "links", "rows", "peer-rows", *compute_tables.NAMES)  # of all kinds
 
 
 def identify(sources: Iterable[Path]) -> tuple[Kind, list[Path]] | None:
     """Returns the kind of the benchmark results among files and folders, and their files.
 
     Returns None if there is no such result, or if there are training runs too. A source that no kind knows stays among
-    the files, so that the kind's reader says what is wrong with it. Raises Error if there are several kinds.
+    the files, so that the kind's reader says what is wrong with it. Of a folder, the first kind counts.
+    Raises Error if the sources differ in their kind.
     """
     examples: dict[Kind, Path] = {}
     files = []
     for source in sources:
         if _has_training_runs(source):
             return None
-        found = {kind: kind.find(source) for kind in KINDS}
-        examples |= {kind: paths[-1] for kind, paths in found.items() if paths}
-        files += [path for paths in found.values() for path in paths] or [source]
+        found = [(kind, paths) for kind in KINDS if (paths := kind.find(source))]
+        for kind, paths in found[1:]:
+            note(f"{source} also has results of {kind.name}, such as {paths[-1]}; name those for their own report")
+        examples |= {kind: paths[-1] for kind, paths in found[:1]}
+        files += found[0][1] if found else [source]
     if len(examples) > 1:
         kinds = " and of ".join(f"{kind.name} ({path})" for kind, path in examples.items())
         raise Error(f"these are results of {kinds}: name files of one kind")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import os
 import secrets
 import shlex
@@ -11,10 +13,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import IO
 
 from skewbench import Error, atomic_file, paths
 from skewbench.launch import cleanup, foreground, mpi_launcher
-from skewbench.launch.progress import say
+from skewbench.launch.progress import say, write
 from skewbench.sweep import cluster_file, slurm
 
 RESULTS = paths.WORK / "results/bench"
@@ -63,6 +66,9 @@ class Target:
             slurm.require_slurm()
         self.build = self.cluster.build if self.cluster else paths.BUILD
         self.stem = _unique_stem(name)
+        self.output = self.stem.with_suffix(".out")  # what a job prints
+        self.keeps_output = False  # whether a local run writes that file too
+        self.has_submitted = False
         self._has_warned = False
         self._needs_gpu = False
 
@@ -120,16 +126,36 @@ class Target:
             print(shlex.join(line))
             return 0
         if step.heading:
-            print(step.heading)
-        if step.run:
-            return step.run(line)
-        return foreground.run(line, on_device=step.on_device)
+            self._show(f"{step.heading}\n")
+        if not self.keeps_output:
+            return step.run(line) if step.run else foreground.run(line, on_device=step.on_device)
+        if not step.run:
+            return foreground.run(line, on_device=step.on_device, reader=self._show_lines)
+        with contextlib.redirect_stdout(io.StringIO()) as printed:
+            code = step.run(line)
+        self._show(printed.getvalue())
+        return code
+
+    def _show_lines(self, output: IO[str]) -> None:
+        for line in foreground.awaited_lines(output):
+            self._show(line)
+
+    def _show(self, text: str) -> None:
+        write(text, sys.stdout)
+        if self.keeps_output:
+            try:
+                self.output.parent.mkdir(parents=True, exist_ok=True)
+                with open(self.output, "a", encoding="utf-8") as file:
+                    file.write(text)
+            except OSError as error:  # the measurements go on
+                self.keeps_output = False
+                say(f"warning: {self.output} cannot be written: {error.strerror}", sys.stderr)
 
     def _submit(self, cluster: slurm.Cluster, steps: list[Step], nodes: int | None) -> None:
         if self._needs_gpu:
             cluster.note_missing_gpus()
         ranks = max(1, *(step.ranks for step in steps))
-        options = [f"--job-name=bench-{self.name}", slurm.output_option(RESULTS, f"{self.stem.name}.out")]
+        options = [f"--job-name=bench-{self.name}", slurm.output_option(RESULTS, self.output.name)]
         lines = []
         for step in steps:
             lines += [f"echo {shlex.quote(line)}" for line in step.heading.splitlines()]
@@ -142,5 +168,6 @@ class Target:
         script = self.stem.with_suffix(".sh")
         atomic_file.write_text(script, text, overwrite=False)
         job = slurm.sbatch(script)
+        self.has_submitted = True
         print(f"`squeue -j {job}` shows whether the job is still waiting, and why")
-        print(f"bench {self.name}: job {job} will write {self.stem.with_suffix('.out').relative_to(paths.WORK)}")
+        print(f"bench {self.name}: job {job} will write {self.output.relative_to(paths.WORK)}")

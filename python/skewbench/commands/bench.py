@@ -11,9 +11,10 @@ from pathlib import Path
 import click
 
 from skewbench import __version__, paths
-from skewbench.bench import comm, compute, result_kinds
-from skewbench.bench.target import Target
+from skewbench.bench import comm, compute, compute_report, result_kinds
+from skewbench.bench.target import RESULTS, Target
 from skewbench.commands.shared import POSITIVE, RANKS, Group, ProgramCommand
+from skewbench.option_values import option_value
 
 TRAIN_PARTS = ("models", "training", "memory", "start-up")
 DEVICES = {"cpu": "host", "gpu": "cuda", "host": "host", "cuda": "cuda"}
@@ -47,7 +48,7 @@ def benchmark(function: Callable[..., int]) -> Callable[..., None]:
 def command() -> None:
     """Measure communication, kernels and training speed.
 
-    Each benchmark checks its results, and starts its own ranks. Files go to ./results/bench/.
+    Each benchmark checks its results, and starts its own ranks. Results and reports go to ./results/bench/.
     """
 
 
@@ -84,7 +85,8 @@ def bench_kernels(target: Target, options: tuple[str, ...]) -> int:
 
     The kernels run on the host, or on a GPU that --cluster reserves. --place overrides that.
     """
-    return compute.kernels(target, list(options))
+    with compute_report.following(target, Path(f"{option_value(options, '--out') or target.stem}.h5")):
+        return compute.kernels(target, list(options))
 
 
 @command.command("train")
@@ -97,7 +99,9 @@ def bench_train(target: Target, only: tuple[str, ...], ranks: int, data: str | N
 
     A Slurm job leaves out the start-up.
     """
-    return compute.training(target, list(only or TRAIN_PARTS), ranks, data)
+    target.keeps_output = True
+    with compute_report.following(target, target.output):
+        return compute.training(target, list(only or TRAIN_PARTS), ranks, data)
 
 
 @command.command("pytorch")
@@ -119,7 +123,9 @@ def bench_pytorch(
     """
     names = [model.lower() for model in models]
     chosen = DEVICES[device] if device else None
-    return compute.compare_with_pytorch(target, names, chosen, batch, repetitions, not no_compile)
+    target.keeps_output = True
+    with compute_report.following(target, target.output):
+        return compute.compare_with_pytorch(target, names, chosen, batch, repetitions, not no_compile)
 
 
 @command.command("gpu", cls=ProgramCommand, program=paths.ROOT / "jobs/gpu/gpu_day")
@@ -127,9 +133,11 @@ def bench_pytorch(
 def bench_gpu(target: Target, options: tuple[str, ...]) -> int:
     """Time kernels and steps on a GPU, against cuDNN and PyTorch.
 
-    Starts gpu_day with --full --minutes 120 --phases kernels,steps,pytorch,ncu, and writes to results/bench/gpu/.
+    Starts gpu_day with --full --minutes 120 --phases kernels,steps,pytorch,ncu, and writes its logs and their
+    report to results/bench/gpu/.
     """
-    return compute.gpu_day(target, list(options))
+    with compute_report.following(target, Path(option_value(options, "--out") or RESULTS / "gpu")):
+        return compute.gpu_day(target, list(options))
 
 
 @command.command("compare")
@@ -146,6 +154,7 @@ def compare(a: Path, b: Path, tolerance: float | None) -> None:
 
     \b
         skewbench bench compare january.h5 february.h5 --tolerance 10
+        skewbench bench compare before/gpu results/bench/gpu
 
     It fails if no rows match. With --tolerance, it also fails if B is unfinished, if a row that A has timed was
     dropped or has no time in B, or if most of B's rows cannot be judged, for example because they are noisy.

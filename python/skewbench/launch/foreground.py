@@ -80,12 +80,18 @@ def run(
     return code if code >= 0 else 128 - code
 
 
-def _print_lines(output: IO[str]) -> None:
+def awaited_lines(output: IO[str]) -> Iterator[str]:
+    """Yields a program's lines. A terminal shows a spinner between them."""
     while True:
         with spinner("Working"):
             line = output.readline()
         if not line:
             return
+        yield line
+
+
+def _print_lines(output: IO[str]) -> None:
+    for line in awaited_lines(output):
         print(line, end="", flush=True)
 
 
