@@ -46,8 +46,9 @@ MAX_LINES = 80  # of tables in the terminal
     "--metric",
     metavar="NAME",
     default="mean",
-    help="Accuracy in the figures and the summary: mean, worst, average (the averaged model), worst_class (its "
-    "worst class), top5 or own (after --eval-own). A name from a task's metrics= prints only its table. [mean]",
+    help="Accuracy in the figures, the summary and the LaTeX table: mean, worst, average (the averaged model), "
+    "worst_class (its worst class), top5 or own (after --eval-own). "
+    "A name from a task's metrics= prints only its table. [mean]",
 )
 @click.option(
     "--clock",
@@ -155,6 +156,9 @@ def command(
     is_brief = (brief or bool(sweep.brief)) and grid.has_accuracy
     if is_brief:
         tables.insert(0, table.brief_block(sweep, grid))
+    if format == "latex" and grid.has_accuracy and not (is_brief or columns):
+        print("% This table has one accuracy. --metric chooses another, and --table accuracy prints them together.")
+        tables.insert(0, table.of_one_accuracy(blocks, grid))
     if format:
         show(table.on_its_own(tables[0], sweep, grid))
         return

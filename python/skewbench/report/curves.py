@@ -11,6 +11,7 @@ import numpy as np
 from skewbench.report import figure_style, methods
 from skewbench.report.figure_style import plt, ticker
 from skewbench.report.result_table import Cell, Grid, count_range
+from skewbench.report.skew_names import skew_name
 from skewbench.results.run import Run
 
 PANEL_WIDTHS = {1: 3.6, 2: 2.7, 4: 2.7}  # inches, by the number of panels; two fill the text width of a paper
@@ -81,7 +82,7 @@ def draw(
     has_several_sizes = len({curve.workers for curve in curves}) > 1
     by_title = defaultdict(list)
     for curve in curves:
-        title = curve.skew
+        title = skew_name(curve.skew)
         if has_several_sizes:
             title += f", {curve.workers} workers"
         by_title[title].append(curve)
@@ -92,7 +93,7 @@ def draw(
     columns = skews if has_row_per_size else None
     figure, panels, columns = figure_style.panels(len(by_title), x_axis.label, columns, width, height=2.2, sharey=True)
     for panel, (title, members) in zip(panels, by_title.items()):
-        panel.set_title(title)
+        panel.set_title(figure_style.panel_title(title, width))
         for curve in members:
             if curve in levels:
                 panel.axhline(np.mean([y_axis.values(run)[-1] for run in curve.cell.finished]), **curve.style)

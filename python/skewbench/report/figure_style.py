@@ -6,6 +6,8 @@ import collections
 import logging
 import math
 import os
+import re
+import textwrap
 import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -68,6 +70,7 @@ FILE_OPTIONS: dict[str, dict] = {
 
 DASHES = ("-", (0, (4, 2)), (0, (1, 1.5)), (0, (6, 2, 1, 2)), (0, (8, 2)))
 MARKERS = "os^DvPX"
+TITLE_CHARACTER = 0.08  # inches
 
 
 @dataclass
@@ -163,6 +166,17 @@ class LineEnd(NamedTuple):
 def drawable(text: str) -> str:
     """Replaces the bytes of a file name that is not UTF-8, which Matplotlib rejects."""
     return text.encode(errors="replace").decode()
+
+
+def wrapped(text: str, characters: int) -> str:
+    """Breaks a text into lines. "α = 0.1", "100 %" and "8 workers" stay whole."""
+    kept = re.sub(r"(?<==) | (?=[=%]|workers?\b)", "\0", drawable(text))
+    return textwrap.fill(kept, characters, break_on_hyphens=False).replace("\0", " ")
+
+
+def panel_title(text: str, inches: float) -> str:
+    """Breaks a title into lines that fit above a panel."""
+    return wrapped(text, int(inches / TITLE_CHARACTER))
 
 
 def tight_box(figure: plt.Figure) -> transforms.Bbox:

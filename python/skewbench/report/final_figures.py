@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections import defaultdict
 
 import numpy as np
@@ -13,6 +12,7 @@ from skewbench.report.curves import Curve, Quantity
 from skewbench.report.figure_style import QUIET, Drawing, LineEnd, patches, plt, transforms
 from skewbench.report.progress_figures import accuracy_quantity, time_caption, time_quantity
 from skewbench.report.result_table import Grid, count_range
+from skewbench.report.skew_names import skew_name
 
 MARKER = {"markersize": 4.5}  # of a last value
 CROSS: dict = {"marker": "x", "markersize": 6, "markeredgewidth": 1.8, "linestyle": "none", "zorder": 4}  # diverged
@@ -89,10 +89,7 @@ def _skew_panels(
     skews: list[str], counts: list[int], min_width: float, height: float
 ) -> tuple[plt.Figure, list[plt.Axes], int]:
     """Returns figure_style.panels() with a panel for each number of workers, and the skews at x = 0, 1, ..."""
-    labels = []
-    for skew in skews:
-        parts = figure_style.drawable(skew).split(":", 1)
-        labels.append("\n".join(textwrap.fill(part, 10) for part in parts))
+    labels = [figure_style.wrapped(skew_name(skew), 12) for skew in skews]
     longest = max(len(line) for label in labels for line in label.splitlines())
     width = max(len(skews) * longest * TICK_CHARACTER, min_width)
     columns = len(counts) if len(counts) <= 4 else 3
@@ -124,7 +121,7 @@ def by_skew(grid: Grid) -> Drawing | None:
     _name_last_values(panels[columns - 1], lines, accuracy)
 
     caption = f"Test accuracy ({grid.metric_name()}) at the last evaluation. {_last_values_caption(grid, lines)}"
-    distances = [f"{distance:.2f} for {skew}" for skew in skews if (distance := grid.label_skew(skew)) is not None]
+    distances = [f"{distance:.2f} for {skew_name(skew)}" for skew in skews if (distance := grid.label_skew(skew)) is not None]
     if distances:
         caption += f" The mean total variation distance of a worker's classes from all data is {', '.join(distances)}."
     return Drawing(figure, "Accuracy against skew", caption)
@@ -202,7 +199,7 @@ def by_workers(grid: Grid) -> Drawing | None:
     figure, panels, _ = figure_style.panels(len(quantities) * columns, "", columns, width, 2.1, sharey="row")
     for row, quantity in enumerate(quantities):
         for panel, skew in zip(panels[row * columns :], skews):
-            panel.set(title=skew, xscale="log", xlabel="workers")
+            panel.set(title=figure_style.panel_title(skew_name(skew), width), xscale="log", xlabel="workers")
             panel.tick_params(labelbottom=True)
             points = [(curve.workers, curve) for curve in lines if curve.skew == skew]
             _draw_last_values(panel, quantity, points, counts)

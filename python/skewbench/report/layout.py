@@ -8,17 +8,17 @@ from __future__ import annotations
 import collections
 import csv
 import io
-import itertools
-import re
 import textwrap
-from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterable
+from dataclasses import replace
 
 import rich.console
 import rich.table
 
 from skewbench import names
+from skewbench.report.block import Block
 from skewbench.report.escaping import markdown_note, markdown_text, spreadsheet_cell
+from skewbench.report.latex import as_latex
 
 WIDTH = 80
 FORMATS = ("text", "markdown", "latex", "csv")  # what commands offer as --format
@@ -26,125 +26,13 @@ MAX_NAMES = 3  # in a sentence
 GAP = 2  # spaces between two columns of text
 TIME_UNITS = {"s": 1, "ms": 1e-3, "us": 1e-6}
 
-LATEX = {
-    **{character: "\\" + character for character in "&%$#_{}"},
-    "\\": r"\textbackslash{}",
-    "~": r"\textasciitilde{}",
-    "^": r"\textasciicircum{}",
-    "<": "$<$",
-    ">": "$>$",
-    "|": "$|$",
-    "[": "{[}",  # after the end of a row, LaTeX takes [ and * for arguments
-    "*": "{*}",
-    "±": r"$\pm$",
-    "×": r"$\times$",
-    "·": r"$\cdot$",
-    "−": "$-$",
-    "≤": r"$\le$",
-    "≥": r"$\ge$",
-    "≈": r"$\approx$",
-    "→": r"$\to$",
-    "↑": r"$\uparrow$",
-    "↓": r"$\downarrow$",
-    "†": r"\dag{}",
-    "‡": r"\ddag{}",
-    "²": "$^2$",
-    "α": r"$\alpha$",
-    "ζ": r"$\zeta$",
-    "θ": r"$\theta$",
-    "µ": r"$\mu$",
-}
-# {pattern of a column's name: its heading in LaTeX}
-LATEX_HEADINGS = {
-    "iid": "IID",
-    "alpha": "α",
-    r"zeta\^2": "ζ²",
-    "lr": "learning rate",
-    "lr-schedule": "learning rate schedule",
-    "batch": "batch size",
-    "norm": "normalisation",
-}
-
-
-@dataclass
-class Block:
-    """A table. Its first `labels` columns name a row and are set flush left; the others are set flush right.
-
-    Neighbouring headers of the form `group: name` share a heading, except in Markdown and CSV.
-    """
-
-    title: str
-    header: list[str]
-    rows: list[list]
-    labels: int = 1
-    notes: list[str] = field(default_factory=list)
-    best: set[tuple[int, int]] = field(default_factory=set)  # (row, column) of the cells that LaTeX sets in bold
-    name: str = ""  # for the LaTeX label; the default is the title
-    # CSV has no notes. It has a last column with these warnings, by row, and these headers where notes explain one.
-    warnings: dict[int, list[str]] = field(default_factory=dict)
-    csv_headers: dict[str, str] = field(default_factory=dict)
-    # Markdown, LaTeX and HTML have these texts in place of a title, header or note that names a value of --skew.
-    in_words: dict[str, str] = field(default_factory=dict)
-
-    def warn(self, texts: Iterable[str], rows: Iterable[int] | None = None) -> None:
-        """Adds warnings to the CSV of some rows, or of all."""
-        for text, row in itertools.product(texts, range(len(self.rows)) if rows is None else rows):
-            self.warnings.setdefault(row, []).append(text)
-
-    def is_warning(self, note: str) -> bool:
-        """Returns whether a note is one of the warnings that even CSV keeps."""
-        texts = {text for row in self.warnings.values() for text in row}
-        return any(note.removeprefix("WARNING: ").startswith(text) for text in texts)
-
-    def groups(self) -> list[tuple[str, int]]:
-        """Returns the shared headings with the number of columns below each, or nothing if there are none."""
-        groups = [str(name).rpartition(": ")[0] for name in self.header]
-        if not any(groups):
-            return []
-        return [(group, len(list(members))) for group, members in itertools.groupby(groups)]
-
-    def names(self) -> list[str]:
-        """Returns the headers without their groups."""
-        return [str(name).rpartition(": ")[2] for name in self.header]
-
-    def worded(self) -> Block:
-        """Returns the table with the texts of `in_words`."""
-        title, *notes = [self.in_words.get(text, text) for text in [self.title, *self.notes]]
-        return replace(self, title=title, header=[self.in_words.get(name, name) for name in self.header], notes=notes)
-
-    def column_names(self, column: int) -> list[str]:
-        """Returns the names that select a column: its group if it has one, its own name, and both together."""
-        header = str(self.header[column])
-        group, _, name = header.rpartition(": ")
-        return [group, name, header] if group else [name]
-
-    def with_columns(self, wanted: Collection[str]) -> Block:
-        """Returns the labels and the columns of these names. If one group is left, the title names it."""
-        others = range(self.labels, len(self.header))
-        kept = [*range(self.labels), *(column for column in others if set(self.column_names(column)) & {*wanted})]
-        block = replace(
-            self,
-            header=[self.header[column] for column in kept],
-            rows=[[row[column] for column in kept] for row in self.rows],
-            best={(row, kept.index(column)) for row, column in self.best if column in kept},
-        )
-        groups = [group for group, _ in block.groups() if group]
-        if len(groups) == 1 and all(": " in name for name in block.header[self.labels :]):
-            words = block.worded()
-            title = f"{self.title} ({groups[0]})"
-            block.in_words = self.in_words | dict(zip(block.names(), words.names()))
-            block.in_words[title] = f"{words.title} ({groups[0]})"
-            block.csv_headers = {name: self.csv_headers.get(old, old) for name, old in zip(block.names(), block.header)}
-            block.title, block.header = title, block.names()
-        return block
-
 
 def trimmed(blocks: list[Block], columns: str = "", no_notes: bool = False) -> list[Block]:
     """Applies --columns and --no-notes. Raises Error for a column that none of the tables has."""
     if columns:
         known = {name for one in blocks for column in range(len(one.header)) for name in one.column_names(column)}
         wanted = [names.choose("column", name.strip(), known - {""}) for name in columns.split(",")]
-        blocks = [block.with_columns(wanted) for block in blocks]
+        blocks = [block.with_named_columns(wanted) for block in blocks]
     if no_notes:
         blocks = [replace(block, notes=[note for note in block.notes if block.is_warning(note)]) for block in blocks]
     return blocks
@@ -235,7 +123,7 @@ def _by_group(block: Block) -> list[tuple[str, Block]]:
         group = str(block.header[column]).rpartition(": ")[0]
         columns[f"{group}:\n" if group else ""].append(column)
     plain = Block("", block.names(), block.rows, block.labels)
-    return [(heading, _select(plain, members)) for heading, members in columns.items()]
+    return [(heading, plain.with_columns([*range(block.labels), *members])) for heading, members in columns.items()]
 
 
 def _cut(block: Block, width: int) -> list[Block]:
@@ -249,7 +137,7 @@ def _cut(block: Block, width: int) -> list[Block]:
         if parts[-1] and sum(widths[other] for other in [*parts[-1], column]) > room:
             parts.append([])
         parts[-1].append(column)
-    return [_select(block, part) for part in parts]
+    return [block.with_columns([*range(block.labels), *part]) for part in parts]
 
 
 def _numbered(block: Block) -> Block:
@@ -260,14 +148,6 @@ def _numbered(block: Block) -> Block:
 
     rows = [[number, *reordered(row)] for number, row in enumerate(block.rows, 1)]
     return Block("", ["#", *reordered(block.header)], rows, labels=2)
-
-
-def _select(block: Block, columns: list[int]) -> Block:
-    """Returns the labels and the given other columns."""
-    kept = [*range(block.labels), *columns]
-    header = [block.header[column] for column in kept]
-    rows = [[row[column] for column in kept] for row in block.rows]
-    return Block("", header, rows, block.labels)
 
 
 def _text_part(block: Block) -> str:
@@ -297,48 +177,6 @@ def as_markdown(block: Block) -> str:
     if block.notes:
         parts.append("\n".join(f"- {markdown_note(note)}" for note in block.notes))
     return "\n\n".join(parts)
-
-
-def as_latex(block: Block) -> str:
-    """Returns a `table` environment for booktabs and graphicx, with the title as caption. A wide table shrinks."""
-    block = block.worded()
-    lines = [r"\begin{table}", r"\centering"]
-    label = "-".join(re.findall("[a-z0-9]+", (block.name or block.title or " ".join(block.names())).lower()))
-    lines += [rf"\caption{{{_escape_latex(block.title)}}}", rf"\label{{tab:{label}}}"]
-    alignment = "l" * block.labels + "r" * (len(block.header) - block.labels)
-    lines.append(r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%")
-    lines += [rf"\begin{{tabular}}{{{alignment}}}", r"\toprule"]
-    if block.groups():
-        groups = [rf"\multicolumn{{{count}}}{{c}}{{{_escape_latex(group)}}}" for group, count in block.groups()]
-        lines.append(" & ".join(groups) + r" \\")
-    lines += [" & ".join(map(_latex_heading, block.names())) + r" \\", r"\midrule"]
-    lines += [_latex_row(block, row) for row in range(len(block.rows))]
-    lines += [r"\bottomrule", r"\end{tabular}}"]
-    if block.best:
-        lines.append(r"\par{\footnotesize bold: the best value for a task and worker count; no significance test\par}")
-    lines += [rf"\par{{\footnotesize {_escape_latex(note)}\par}}" for note in block.notes]
-    return "\n".join([*lines, r"\end{table}"])
-
-
-def _escape_latex(text: object) -> str:
-    escaped = "".join(LATEX.get(character, character) for character in str(text))
-    return escaped.replace("--", "-{}-")  # LaTeX would join an option's hyphens into a dash
-
-
-def _latex_heading(name: str) -> str:
-    for pattern, heading in LATEX_HEADINGS.items():
-        match = re.fullmatch(pattern, name)
-        if match:
-            return _escape_latex(match.expand(heading))
-    return _escape_latex(name)
-
-
-def _latex_row(block: Block, row: int) -> str:
-    cells = []
-    for column, value in enumerate(block.rows[row]):
-        text = _escape_latex(value)
-        cells.append(rf"\textbf{{{text}}}" if (row, column) in block.best else text)
-    return " & ".join(cells) + r" \\"
 
 
 def as_csv(block: Block) -> str:

@@ -11,6 +11,7 @@ from skewbench.report.curves import Curve
 from skewbench.report.figure_style import QUIET, Drawing, plt, ticker
 from skewbench.report.progress_figures import EPOCHS, time_quantity
 from skewbench.report.result_table import Grid
+from skewbench.report.skew_names import skew_name
 from skewbench.results.run import CLOCK, METRIC_PREFIX, OWN_PREFIX, SHARE, STALENESS
 from skewbench.results.stored import StoredRun
 
@@ -46,7 +47,7 @@ def recorded_values(grid: Grid, curve: Curve) -> Drawing:
         if not (values < 0).any():
             panel.set_ylim(bottom=0)
     caption = "What the run recorded. The thick line is the mean; thin lines show the workers if they differ."
-    return Drawing(figure, f"{curve.name} at {curve.skew}, seed {run.config['seed']}", caption)
+    return Drawing(figure, f"{curve.name} at {skew_name(curve.skew)}, seed {run.config['seed']}", caption)
 
 
 def participation(curve: Curve) -> Drawing | None:
@@ -72,7 +73,7 @@ def participation(curve: Curve) -> Drawing | None:
         panel.set(xlabel=across, ylim=(0, 100 if across == "class" else None))
     if any(np.isnan(values).any() for _, _, values, _ in shown):
         caption += ". A cross on the axis marks a worker without updates, or a class without test samples"
-    title = f"Participation in {curve.name} at {curve.skew}, {curve.workers} workers, seed {run.config['seed']}"
+    title = f"Participation in {curve.name} at {skew_name(curve.skew)}, {curve.workers} workers, seed {run.config['seed']}"
     return Drawing(figure, title, caption + ".")
 
 

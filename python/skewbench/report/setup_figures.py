@@ -12,6 +12,7 @@ from skewbench.names import counted
 from skewbench.report import curves, figure_style, methods, worker_graphs
 from skewbench.report.figure_style import Drawing, ticker
 from skewbench.report.result_table import Grid
+from skewbench.report.skew_names import skew_name
 from skewbench.results.input_names import stated_skew, stated_topology
 from skewbench.results.run import Run
 
@@ -37,7 +38,7 @@ def graphs(grid: Grid) -> Drawing | None:
     columns = 3 if len(shown) in (5, 6) else min(len(shown), GRAPHS_IN_A_ROW)
     size = 1.85 if columns == GRAPHS_IN_A_ROW else 2.3
     figure, panels, _ = figure_style.panels(len(shown), "", columns, width=size, height=size, gap=0.25, sharex=False)
-    subtitles = [textwrap.fill(_graph_subtitle(run), 30, break_on_hyphens=False) for run, _ in shown]
+    subtitles = [figure_style.wrapped(_graph_subtitle(run), 30) for run, _ in shown]
     room = 27 if any("\n" in subtitle for subtitle in subtitles) else 17  # typographic points
     for panel, (run, graph), subtitle in zip(panels, shown, subtitles):
         worker_graphs.draw(panel, graph, run.class_histogram)
@@ -55,7 +56,7 @@ def _graph_subtitle(run: Run) -> str:
     workers = counted(int(run.config["workers"]), "worker")
     if run.group_size() > 1:
         workers += f" in groups of {run.group_size()}"
-    return workers if run.class_histogram is None else f"{workers}, {stated_skew(run.config)}"
+    return workers if run.class_histogram is None else f"{workers}, {skew_name(stated_skew(run.config))}"
 
 
 def _runs_with_distinct_graphs(grid: Grid) -> list[Run]:
@@ -100,7 +101,7 @@ def classes(grid: Grid) -> Drawing | None:
     figure, panels, columns = figure_style.panels(len(skews), "class", width=2.4, gap=0.45)
     for panel, skew in zip(panels, skews):
         image = panel.imshow(histograms[skew], cmap="Blues", vmin=0, vmax=most, aspect="auto", interpolation="nearest")
-        panel.set_title(skew)
+        panel.set_title(figure_style.panel_title(skew_name(skew), 2.4))
         panel.grid(visible=False)
         panel.xaxis.set_major_locator(ticker.MaxNLocator(10, integer=True))
         panel.yaxis.set_major_locator(ticker.MaxNLocator(6, integer=True, steps=[1, 2, 4, 8]))

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import numpy as np
 
 from skewbench.names import counted
-from skewbench.report import cost_range, methods, speed_up, stopping, table_notes, tuning
+from skewbench.report import cost_range, methods, setting, speed_up, stopping, table_notes, tuning
 from skewbench.report.cost_range import Range
 from skewbench.report.layout import Block, bytes_text, listed
 from skewbench.report.result_table import (
@@ -172,7 +172,7 @@ def all_blocks(sweep: SweepResults, grid: Grid, target: float | None = None) -> 
             blocks["cost"] = _cost_block(grid, _targets(sweep, grid, target))
         blocks |= _other_blocks(grid)
     for name, block in blocks.items():
-        block.name = f"{sweep.name} {name}"
+        block.name, block.setting = f"{sweep.name} {name}", setting.text(grid)
         if name not in ("cost", "speed-up"):
             _note_stopping(block, grid)
         block.warn(sweep.problems)
@@ -248,6 +248,7 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     labels = ["workers"] if "workers" in grid.varied else []
     rows = _best_first(grid) if tuning.is_ranked(grid) and not grid.stops_at_target else grid.rows
     block = Block(f"Accuracy in % ({grid.metric_name()})", ["method", *labels], [], 1 + len(labels), name=sweep.name)
+    block.setting = setting.text(grid)
     for row in rows:
         block.rows.append([methods.label(grid, row), *(row.options[option] for option in labels)])
     for skew in grid.skews:
@@ -265,6 +266,14 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     _warn_of_rows(block, grid, rows)
     block.warn(sweep.problems)
     return block
+
+
+def of_one_accuracy(blocks: dict[str, Block], grid: Grid) -> Block:
+    """Returns the columns of the grid's metric, from the tables of all_blocks()."""
+    if grid.metric == "own" and "own" in blocks:
+        own = blocks["own"]
+        return own.with_named_columns(["accuracy in %"]) if "accuracy" in grid.own_score_names and own.groups() else own
+    return blocks["accuracy"].with_named_columns([grid.metric_name("mean" if grid.metric == "own" else None)])
 
 
 def on_its_own(block: Block, sweep: SweepResults, grid: Grid) -> Block:

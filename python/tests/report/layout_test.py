@@ -56,9 +56,8 @@ def test_latex_is_ascii_with_booktabs_rules():
     text = layout.render(AWKWARD, "latex")
     assert text.isascii()
     assert r"\caption{50 \% of $\alpha$}" in text
-    assert text.splitlines()[4:12] == [
-        r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{%",
-        r"\begin{tabular}{lrr}",
+    assert text.splitlines()[6:13] == [
+        r"\begin{tabular}{@{}lrr@{}}",
         r"\toprule",
         r"\multicolumn{1}{c}{} & \multicolumn{2}{c}{iid} \\",
         r"name\_1 & a & b \\",
