@@ -44,8 +44,22 @@ class Converter(click.Command):
             if isinstance(error, reading.Ambiguous) and error.choices:
                 message += ". Run one of:" if len(error.choices) > 1 else ". To convert it anyway, run:"
                 for options in error.choices:
-                    message += "\n" + command_text(ctx.meta["typed"] + options)
+                    message += "\n" + command_text(self._without(ctx.meta["typed"], options) + options)
         raise Error(f"cannot convert {ctx.params['file']}: {message}")
+
+    def _without(self, typed: list[str], options: list[str]) -> list[str]:
+        """Drops the typed values of these options, because an option may not have two."""
+        with_value = [each for each in self.params if isinstance(each, click.Option) and not each.is_flag]
+        counts = {each.opts[0]: each.nargs for each in with_value if each.opts[0] in options and not each.multiple}
+        kept, words = [], iter(typed)
+        for word in words:
+            name, equals, _value = word.lower().partition("=")
+            if name not in counts:
+                kept.append(word)
+            else:
+                for _ in range(counts[name] - bool(equals)):
+                    next(words)
+        return kept
 
 
 def _new_path(out: Path | None, file: Path, suffix: str) -> Path:

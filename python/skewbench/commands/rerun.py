@@ -27,7 +27,8 @@ RESULTS = {
     "loss_of_average": "loss",
     "payload_bytes": "bytes sent",
 }
-ORIGIN = {"revision": "revision", "instruction_set": "instruction set", "compiler": "compiler", "onednn": "oneDNN"}
+ORIGIN = {"instruction_set": "instruction set", "compiler": "compiler", "onednn": "oneDNN"}
+REVISION_DIGITS = 16
 BIT_IDENTICAL = "Bit-identical: all results of all workers match the stored run."
 VALUES_MATCH = "All stored values match. Simulated times were not compared."
 LONG_RUN_SECONDS = 10  # of CPU time; longer runs print a time estimate
@@ -77,7 +78,8 @@ def comparison(original: StoredRun, again: Run) -> layout.Block:
         values = [before[column].split()[-1], now[column].split()[-1]]
         if values != ["nan", "nan"]:
             rows.append([name, *values])
-    rows += [[name, before[column][:16], now[column][:16]] for column, name in ORIGIN.items()]
+    rows.append(["revision", before["revision"][:REVISION_DIGITS], now["revision"][:REVISION_DIGITS]])
+    rows += [[name, before[column], now[column]] for column, name in ORIGIN.items()]
     return layout.Block("", ["", "stored", "now"], rows, 1)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 import shutil
 import sys
@@ -13,6 +14,7 @@ from typing import Any
 import click
 
 from skewbench import Error, limits, names, paths
+from skewbench.commands import option_checks
 from skewbench.launch import launch
 
 POSITIVE = click.IntRange(min=1)
@@ -21,7 +23,7 @@ RANKS = click.IntRange(1, limits.MAX_RANKS)
 
 
 class Group(click.Group):
-    """Suggests the closest command for an unknown one, or else lists all commands."""
+    """Suggests the closest command for an unknown one, or else lists all commands. Checks a command's options."""
 
     def suggestions(self, ctx: click.Context) -> dict[str, str]:
         """Returns {possible input: the command to suggest for it}."""
@@ -29,7 +31,12 @@ class Group(click.Group):
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
         typed, known = args[0], self.list_commands(ctx)
-        if self.get_command(ctx, typed.lower()) or ctx.resilient_parsing:
+        command = self.get_command(ctx, typed.lower())
+        if command and not isinstance(command, click.Group) and not ctx.resilient_parsing:
+            program_options = command.program_options if isinstance(command, ProgramCommand) else dict
+            if mistake := option_checks.find_mistake(command, args[1:], functools.cache(program_options)):
+                click.Context(command, ctx, typed.lower()).fail(mistake)
+        if command or ctx.resilient_parsing:
             return super().resolve_command(ctx, args)
         suggestions = self.suggestions(ctx)
         hint = names.nearest(typed, suggestions)
@@ -51,11 +58,24 @@ class ProgramCommand(click.Command):
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         write_program_options(self.program, formatter)
 
+    def program_options(self) -> dict[str, bool]:
+        """Returns the options in the program's help, and whether it shows a value after each. Empty if it fails."""
+        try:
+            text = launch.output(_path(self.program), "--help")
+        except Error:  # the command itself reports that
+            return {}
+        lines = re.findall(r"(?m)^  (-\S+)( [A-Z]+\b)?", text)
+        return {name: bool(value) for spellings, value in lines for name in spellings.split(",")}
+
+
+def _path(program: str | Path) -> Path:
+    return program if isinstance(program, Path) else paths.program(program)
+
 
 def write_program_options(program: str | Path, formatter: click.HelpFormatter) -> None:
     """Appends a program's options to a help text. `program` is a name in build/bin, or a path."""
     try:
-        path = program if isinstance(program, Path) else paths.program(program)
+        path = _path(program)
         _title, _, options = launch.output(path, "--help").partition("\n\n")
     except Error as error:
         formatter.write(f"\nThe other options are the program's, but {error}.\n")

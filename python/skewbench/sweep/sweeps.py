@@ -150,7 +150,13 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
     say(f"{sweep.name}: {count}, {complete} with a result, {len(due)} to run, in {folder}")
     known |= {outcome.name: outcome for outcome in runner.run(tasks)}
     outcomes = [known[case.name] for case in sweep.cases]
-    say(f"{sweep.name}: {count_states(outcomes)} in {duration(time.monotonic() - began)}")
+    took = duration(time.monotonic() - began)
+    if not due:
+        say(f"{sweep.name}: {count_states(outcomes)}; there was nothing to run")
+    elif len(due) < len(outcomes):
+        say(f"{sweep.name}: {count_states(outcomes)}, after {took} for the {counted(len(due), 'remaining case')}")
+    else:
+        say(f"{sweep.name}: {count_states(outcomes)} in {took}")
     explain_kept_results(outcomes)
     for message in sweep_cases.missing_models(folder, sweep.cases):
         runner.fail(message)

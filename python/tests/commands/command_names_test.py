@@ -36,6 +36,37 @@ def test_only_a_near_name_is_a_hint(line, ending):
     assert words(skewbench(line)).endswith(words(ending))
 
 
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("report a.h5 --out --brief", "--out needs a value, but is followed by the option --brief."),
+        ("sweep run a.toml --only --dryrun", "--only needs a value"),
+        ("convert topology a.csv --columns from --directed", "--columns needs a value"),
+        ("train --ranks 1 --Ranks=2 --dry-run", "--ranks is given twice: 1, 2."),
+        ("paper show a --format csv --format text", "--format is given twice: csv, text."),
+        ("bench comm --out --quick --dry-run", "--out needs a value"),
+        ("train --rank 2 --dry-run", "No such option: --rank. Did you mean --ranks?"),
+        ("bench comm --dry_run --dry-run", "Did you mean --dry-run?"),
+    ],
+)
+def test_a_missing_repeated_or_misspelt_option_is_refused(line, message):
+    if line.startswith(("bench", "train --rank ")) and not (paths.BUILD / "bin/comm_bench").exists():
+        pytest.skip("needs the programs")
+    assert message in skewbench(line)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "sweep run absent.toml --only -0.1 --skip=--x --set a=1 --set b=2 --jobs 2 --jobs 2",
+        "sweep run --dry-run --dry-run -- --absent.toml",
+    ],
+)
+def test_values_with_dashes_and_options_that_may_be_repeated_pass(line):
+    with pytest.raises((Error, OSError), match="absent.toml"):
+        skewbench(line)
+
+
 def test_the_table_of_local_accuracy_can_be_printed_alone():
     assert "90.7±0.4" in skewbench("report results/stored/personalization.csv --table own --format markdown")
 

@@ -11,6 +11,7 @@ import pytest
 
 from skewbench import Error
 from skewbench.commands import rerun
+from skewbench.report import layout
 from skewbench.results import stored
 from skewbench.results.results_file import read_run
 from skewbench.sweep import driver, inputs
@@ -110,3 +111,9 @@ def test_an_id_must_name_one_run():
         rerun.find("a")
     with pytest.raises(Error, match="no stored run has the ID xyz"):
         rerun.find("xyz")
+
+
+def test_the_comparison_cuts_no_value(monkeypatch):
+    original = rerun.find("1b6aa2a7")
+    monkeypatch.setattr(stored, "to_row", lambda _: original.row | {"instruction_set": "AVX-512 with bf16"})
+    assert "AVX-512 with bf16" in layout.as_text(rerun.comparison(original, original))

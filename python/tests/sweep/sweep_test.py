@@ -58,7 +58,8 @@ def test_finished_cases_are_skipped(work):
     assert sorted(os.listdir(work.results))[:2] == [f"{stem('iid')}.h5", f"{stem('iid')}.log"]
     work.write('[[grid]]\nskew = ["iid", "label", "third"]\n')
     assert re.findall(r"--skew (\w+)", work.sweep("run", "--dry-run")) == ["third"]
-    assert "2 with a result, 1 to run" in work.sweep("run")
+    assert re.search(r"(?s)2 with a result, 1 to run.*3 finished, after .* the 1 remaining case\n", work.sweep("run"))
+    assert "trial: 3 finished; there was nothing to run\n" in work.sweep("run")
     assert work.starts() == ["iid", "label", "third"]
 
 
