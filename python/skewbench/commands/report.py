@@ -12,7 +12,7 @@ from skewbench import Error, names, paths
 from skewbench.bench import result_kinds
 from skewbench.commands import shared
 from skewbench.launch.progress import spinner
-from skewbench.report import answer, findings_report, layout, table, tuning
+from skewbench.report import answer, findings_report, layout, setting, table, tuning
 from skewbench.report.result_table import METRICS, Grid
 from skewbench.report.sweep_results import SweepResults
 from skewbench.results.run import METRIC_PREFIX
@@ -143,7 +143,10 @@ def command(
     if sweep.claim and (table_name == "findings" or findings_are_main):
         if columns or no_notes:
             raise Error("findings are printed whole; give --columns and --no-notes with --brief or another --table")
-        layout.show(findings_report.render(sweep.claim, format or "text"))
+        if format == "latex":
+            show(replace(findings_report.block(sweep.claim), setting=setting.text(grid)))
+        else:
+            layout.show(findings_report.render(sweep.claim, format or "text"))
         return
     if table_name:
         table_name = names.canonical_name(table_name, blocks)

@@ -121,7 +121,9 @@ def by_skew(grid: Grid) -> Drawing | None:
     _name_last_values(panels[columns - 1], lines, accuracy)
 
     caption = f"Test accuracy ({grid.metric_name()}) at the last evaluation. {_last_values_caption(grid, lines)}"
-    distances = [f"{distance:.2f} for {skew_name(skew)}" for skew in skews if (distance := grid.label_skew(skew)) is not None]
+    distances = [
+        f"{distance:.2f} for {skew_name(skew)}" for skew in skews if (distance := grid.label_skew(skew)) is not None
+    ]
     if distances:
         caption += f" The mean total variation distance of a worker's classes from all data is {', '.join(distances)}."
     return Drawing(figure, "Accuracy against skew", caption)

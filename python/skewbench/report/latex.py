@@ -1,7 +1,8 @@
 """Sets a table in LaTeX, so that it fits one column of a two-column paper.
 
-A table that is too wide is rearranged, and loses nothing. Its headings are broken into lines, a label that follows from
-another becomes a note, the first labels become a line above their rows, and the columns are cut into parts.
+A table that is too wide is rearranged, and loses nothing. Its headings and labels are broken into lines, a label that
+follows from another becomes a note, the first labels become a line above their rows, and the columns are cut
+into parts.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import itertools
 import math
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from skewbench.report import latex_text
 from skewbench.report.block import Block
@@ -22,6 +23,7 @@ COLUMN = 229.5
 ROOM = COLUMN / 0.9  # a table may shrink from 8 points to 7.2
 GAP = 6  # between two columns
 PAGE_LINES = 54  # of a table and its notes, below the caption
+LABEL_WIDTHS = range(200, 54, -5)  # at which labels may be broken into lines
 MAX_NOTED_VALUES = 4  # of a label that becomes a note
 BOLD_NOTE = "bold: the best value for a task and worker count; no significance test"
 HEADINGS = {
@@ -31,7 +33,6 @@ HEADINGS = {
     "lr": "learning rate",
     "lr-schedule": "learning rate schedule",
     "batch": "batch size",
-    "norm": "normalisation",
 }
 SELF_EXPLAINING = ("method", "topology")  # labels whose values need no heading in a line above their rows
 
@@ -43,17 +44,26 @@ class Arrangement:
     block: Block
     lifted: int
     parts: list[list[int]]
+    broken: dict[int, float] = field(default_factory=dict)  # the labels that are broken into lines, and their widths
 
-    @property
-    def width(self) -> float:
-        return max(_width(self.block, part) for part in self.parts)
+    def column_width(self, column: int) -> float:
+        return self.broken.get(column) or _column_width(self.block, column)
+
+    def width(self, part: list[int]) -> float:
+        return sum(self.column_width(column) + GAP for column in part) - GAP
+
+    def row_lines(self, row: int) -> int:
+        cells = [latex_text.lines(str(self.block.rows[row][column]), room) for column, room in self.broken.items()]
+        return max(map(len, cells), default=1)
 
     def lifted_text(self, row: int) -> str:
-        texts = []
+        texts: list[str] = []
         for name, value in zip(self.block.names()[: self.lifted], self.block.rows[row]):
             value = re.sub(r"^(\d+)steps$", r"\1 steps", str(value))
             is_clear = not texts or name in SELF_EXPLAINING or value.endswith(" steps")
-            if value:
+            if name == "norm" and value:
+                texts.append(f"{'no' if value == 'none' else value.removesuffix('_norm')} norm")
+            elif value:
                 texts.append(value if is_clear else f"{_heading(name)} {value}")
         return ", ".join(texts)
 
@@ -64,7 +74,7 @@ class Arrangement:
     @property
     def height(self) -> float:
         """The number of lines, roughly."""
-        body = sum(_line_count(text) + len(rows) for text, rows in self.sections())
+        body = sum(_line_count(text) + sum(map(self.row_lines, rows)) for text, rows in self.sections())
         return len(self.parts) * (3 + body) + sum(map(_line_count, self.block.notes))
 
 
@@ -83,7 +93,7 @@ def as_latex(block: Block) -> str:
         if number == 0:
             lines += [rf"\caption{{{caption}}}", rf"\label{{tab:{label}}}"]
         else:
-            lines.append(rf"\caption{{Table~\ref{{tab:{label}}}, continued}}")
+            lines.append(rf"\caption{{Table~\ref{{tab:{label}}}, continued. {caption}}}")
         is_last = number == len(pages) - 1
         notes = arrangement.block.notes if is_last else ["continued in the next table, which has the notes"]
         floats.append("\n".join([*lines, *_box(tabulars, notes), r"\end{table}"]))
@@ -105,15 +115,32 @@ def _box(tabulars: list[str], notes: list[str]) -> list[str]:
 
 
 def _cost(arrangement: Arrangement) -> tuple:
-    """Prefers one that fits, then the plain table, and then the shortest."""
-    is_plain = not arrangement.lifted and len(arrangement.parts) == 1
-    return max(arrangement.width, ROOM), not is_plain, -arrangement.block.labels * is_plain, arrangement.height
+    """Prefers one that fits, then the one closest to the plain table, and then the shortest."""
+    needed = max(ROOM, *map(arrangement.width, arrangement.parts))
+    if arrangement.lifted or len(arrangement.parts) > 1:
+        return needed, True, arrangement.height
+    return needed, False, bool(arrangement.broken), -arrangement.block.labels
 
 
 def _arrangements(block: Block) -> Iterator[Arrangement]:
     for variant in _with_fewer_labels(block):
+        yield _with_broken_labels(variant)
         for lifted in range(min(variant.labels, len(variant.header) - 1) + 1):
             yield Arrangement(variant, lifted, _parts(variant, lifted))
+
+
+def _with_broken_labels(block: Block) -> Arrangement:
+    """Returns the whole table, with its labels as wide as they can be."""
+    columns = list(range(len(block.header)))
+    natural = [_column_width(block, column) for column in columns]
+    narrowest = []
+    for texts in list(zip(map(_heading, block.names()), *block.rows))[: block.labels]:
+        narrowest.append(max(width(word) for text in texts for word in latex_text.lines(str(text), 0)))
+    for room in LABEL_WIDTHS:
+        broken = {column: max(room, least) for column, least in enumerate(narrowest) if natural[column] > room}
+        if sum(broken.get(column, natural[column]) + GAP for column in columns) - GAP <= ROOM:
+            break
+    return Arrangement(block, 0, [columns], broken)
 
 
 def _with_fewer_labels(block: Block) -> Iterator[Block]:
@@ -133,7 +160,8 @@ def _label_as_note(block: Block, column: int, source: int) -> str:
     keys = collections.defaultdict(list)
     for key, value in pairs:
         keys[value].append(key)
-    if len(dict(list(pairs))) < len(pairs) or not 1 < len(keys) <= MAX_NOTED_VALUES:
+    is_decided = len({key for key, _ in pairs}) == len(pairs) < len(block.rows)
+    if not is_decided or not 1 < len(keys) <= MAX_NOTED_VALUES:
         return ""
     names = block.names()
     prefix = "" if names[source] in SELF_EXPLAINING else f"{_heading(names[source])} "
@@ -190,12 +218,13 @@ def _pages(arrangement: Arrangement) -> list[list[str]]:
         for text, all_rows in arrangement.sections():
             size = int(limit / 2) if text else 1
             for rows in (all_rows[start : start + size] for start in range(0, len(all_rows), size)):
-                if count > 1 and used + _line_count(text) + len(rows) > limit:
+                needed = _line_count(text) + sum(map(arrangement.row_lines, rows))
+                if count > 1 and used + needed > limit:
                     pages[-1] += [_tabular(arrangement, part, sections)] if sections else []
                     pages.append([])
                     sections, used = [], 3
                 sections.append((text, rows))
-                used += _line_count(text) + len(rows)
+                used += needed
         pages[-1].append(_tabular(arrangement, part, sections))
     return list(filter(None, pages))
 
@@ -203,33 +232,35 @@ def _pages(arrangement: Arrangement) -> list[list[str]]:
 def _tabular(arrangement: Arrangement, columns: list[int], sections: list[tuple[str, list[int]]]) -> str:
     block = arrangement.block.with_columns(columns)
     alignment = "l" * block.labels + "r" * (len(columns) - block.labels)
-    spare = max(COLUMN - _width(arrangement.block, columns), 0) / len(columns)
-    lines = [rf"\begin{{tabular}}{{@{{}}{alignment}@{{}}}}", r"\toprule"]
+    spare = max(COLUMN - arrangement.width(columns), 0) / len(columns)
+    gap = ""
+    if arrangement.lifted:  # its lines may fill the width, and the last column alone would then take the rest
+        gap, spare = rf"@{{\hspace{{{GAP + spare * len(columns) / max(len(columns) - 1, 1):.1f}pt}}}}", 0
+    lines = [rf"\begin{{tabular}}{{@{{}}{gap.join(alignment)}@{{}}}}", r"\toprule"]
     if block.groups():
         lines.append(_row([rf"\multicolumn{{{count}}}{{c}}{{{escape(group)}}}" for group, count in block.groups()]))
     headings = []
     for column, name in enumerate(block.names()):
-        texts = latex_text.lines(_heading(name), _column_width(block, column) + spare)
+        texts = latex_text.lines(_heading(name), arrangement.column_width(columns[column]) + spare)
         stacked = r"\\".join(rf"{escape(text)}\vphantom{{ly}}" for text in texts)
         headings.append(escape(texts[0]) if len(texts) == 1 else rf"\shortstack[{alignment[column]}]{{{stacked}}}")
     lines += [_row(headings), r"\midrule"]
     for text, rows in sections:
         if text:
-            lines.append(_lifted_row(text, block))
-        for row in rows:
-            cells = [escape(value) for value in block.rows[row]]
-            cells = [rf"\textbf{{{cell}}}" if (row, at) in block.best else cell for at, cell in enumerate(cells)]
-            lines.append(_row(cells))
+            box = rf"\parbox[t]{{\linewidth}}{{\raggedright\itshape {latex_text.paragraph(text)}\strut}}"
+            lines.append(_row([rf"\multicolumn{{{len(columns)}}}{{@{{}}l@{{}}}}{{{box}}}"]))
+        lines += [_row([_cell(arrangement, row, column) for column in columns]) for row in rows]
     return "\n".join([*lines, r"\bottomrule", r"\end{tabular}"])
 
 
-def _lifted_row(text: str, block: Block) -> str:
-    count = len(block.header)
-    room = max(_width(block, list(range(count))), COLUMN / 2)
-    if width(text) <= max(room, COLUMN * 0.9):
-        return _row([rf"\multicolumn{{{count}}}{{@{{}}l@{{}}}}{{\itshape {escape(text)}}}"])
-    box = rf"\parbox[t]{{\linewidth}}{{\raggedright\itshape {latex_text.paragraph(text)}\strut}}"
-    return _row([rf"\multicolumn{{{count}}}{{@{{}}l@{{}}}}{{{box}}}"])
+def _cell(arrangement: Arrangement, row: int, column: int) -> str:
+    text = escape(arrangement.block.rows[row][column])
+    if (row, column) in arrangement.block.best:
+        text = rf"\textbf{{{text}}}"
+    if column in arrangement.broken:
+        room = arrangement.broken[column] / latex_text.EM
+        text = rf"\parbox[t]{{{room:.1f}em}}{{\raggedright\hangindent=0.5em {text}\strut}}"
+    return text
 
 
 def _row(cells: list[str]) -> str:

@@ -42,6 +42,7 @@ LONG_WORD = 25  # characters; a longer word, such as a case string, may be broke
 # {characters: their width in points}, in Computer Modern at 8 points
 WIDTHS = {".,:;'il[]|·!": 2.4, " -fjIrst()": 3.1, "±=+<>≤≥→%mwMW": 6.8}
 CAPITAL_WIDTH, OTHER_WIDTH = 6.1, 4.3
+EM = 8.5
 BOLD = 1.14  # times as wide
 
 

@@ -73,7 +73,9 @@ def participation(curve: Curve) -> Drawing | None:
         panel.set(xlabel=across, ylim=(0, 100 if across == "class" else None))
     if any(np.isnan(values).any() for _, _, values, _ in shown):
         caption += ". A cross on the axis marks a worker without updates, or a class without test samples"
-    title = f"Participation in {curve.name} at {skew_name(curve.skew)}, {curve.workers} workers, seed {run.config['seed']}"
+    title = (
+        f"Participation in {curve.name} at {skew_name(curve.skew)}, {curve.workers} workers, seed {run.config['seed']}"
+    )
     return Drawing(figure, title, caption + ".")
 
 

@@ -17,6 +17,7 @@ PUBLISHED_NAMES = {
     "googlenet": "GoogLeNet",
     "lenet": "LeNet",
     "lenet5": "LeNet-5",
+    "lenet5_unpadded": "LeNet-5 (unpadded)",
     "logistic": "Logistic regression",
     "mlp": "MLP",
     "resnet18": "ResNet-18",

@@ -37,12 +37,12 @@ def run(line):
     return " ".join(result.output.split())
 
 
-def convert(kind, text, options="", name="in.txt"):
+def convert(kind, text, options="", name="in.txt", out="out"):
     if text is not None:
         Path(name).write_text(text, encoding="utf-8")
     if kind == "partition":
         options = f"--dataset {DATASET} {options}"
-    return run(f"convert {kind} {name} --out out {options}")
+    return run(f"convert {kind} {name} --out {out} {options}")
 
 
 def resolve(message, *arguments, **keywords):
@@ -311,7 +311,7 @@ def test_the_file_names_of_leaf_must_match_the_labels():
         ("network", "0 1 2\n1 0 3\n", PINGS, "row 0 has 3 values"),
         ("network", "0 1 20\n0 2 30\n1 2 40\n", PINGS, "a matrix or links"),
         ("network", ",a,b\na,0,1h\nb,1,0\n", PINGS, "'1h', not a number of ms"),
-        ("network", "0 1\n1 0\n", f"{PINGS} --bandwidth 100", "not '100'"),
+        ("network", "0 1\n1 0\n", "--unit ms --round-trip --bandwidth 100", "not '100'"),
         ("partition", "[[0], [40]]", "", "index 40, but the dataset has 40 training samples$"),
         ("network", "0 2 lost\n2 0 4\nlost 4 0\n", PINGS, "'lost', not a number"),
         ("network", ",,\n2,,\n3,4,\n", PINGS, "include the diagonal"),
@@ -357,7 +357,7 @@ def test_the_driver_names_the_converter():
 
 
 def test_a_run_reports_unused_sites_and_samples_and_counts_epochs_by_its_shards(cli):
-    convert("network", ",a,b,c\na,0,1,1\nb,1,0,1\nc,1,1,0\n", f"{PINGS} --out links.csv")
+    convert("network", ",a,b,c\na,0,1,1\nb,1,0,1\nc,1,1,0\n", PINGS, out="links.csv")
     assert "and stay so: 1." in convert("partition", "[[0, 1, 2, 3], [3, 4, 5, 39]]", "--allow-repeats")
     options = f"--dataset {DATASET} --model mlp --workers 2 --batch 4 --skew file:out --network links.csv --epochs 3"
     cli("train", "--ranks", "1", *options.split(), "--out", "x.h5")

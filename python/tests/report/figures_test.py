@@ -8,7 +8,7 @@ import pytest
 
 from skewbench import paths
 from skewbench.papers import agreement
-from skewbench.report import curves, figure_style, figures, report
+from skewbench.report import curves, figure_style, figures, layout, report, table
 from skewbench.report.figure_style import plt
 from skewbench.report.result_table import Grid
 from skewbench.sweep import sweep_file
@@ -205,7 +205,7 @@ def test_scaling_has_no_panel_without_data(runs):
         runs.write(options={"workers": workers}, old_clock=True)
         runs.write(options={"workers": workers, "skew": "label:100"}, old_clock=True, verdict="DIVERGED")
     (panel,) = figures.by_workers(runs.grid(clock="simulated")).figure.axes
-    assert (panel.get_title(), panel.get_ylabel()) == ("iid", "test accuracy (%)")
+    assert (panel.get_title(), panel.get_ylabel()) == ("IID", "test accuracy (%)")
 
 
 def test_speed_up_is_drawn_where_ranks_are_stated(runs):
@@ -271,3 +271,14 @@ def test_earlier_figures_go_and_the_users_files_stay(runs, tmp_path, monkeypatch
     monkeypatch.setattr(figures, "FIGURES", [])
     report.write(runs.load(), runs.grid(), [], tmp_path)
     assert {path.name for path in folder.glob("[a-z]*")} == {"mine.png", "by_epochs.svg"}
+
+
+def test_figures_spell_a_skew_as_the_tables_do(runs):
+    for skew in ("iid", "dirichlet:0.1"):
+        runs.write([[0.1, 0.1], [0.5, 0.5], [0.9, 0.9]], {"skew": skew})
+    ticks = figures.by_skew(runs.grid()).figure.axes[0].get_xticklabels()
+    titles = [panel.get_title("left") for panel in figures.by_epochs(runs.grid()).figure.axes]
+    assert [" ".join(tick.get_text().split()) for tick in ticks] == titles == ["IID", "Dirichlet α = 0.1"]
+    assert "| mean worker: IID | mean worker: Dirichlet α = 0.1 |" in layout.as_markdown(
+        table.all_blocks(runs.load(), runs.grid())["accuracy"]
+    )

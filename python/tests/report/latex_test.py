@@ -38,7 +38,7 @@ def no_driver(tmp_path, monkeypatch):
 
 def test_the_default_table_has_one_accuracy_and_names_the_setting():
     text = report("first", "--format", "latex", "--metric", "worst")
-    assert r"\caption{Accuracy in \% (worst of 8). LeNet-5 on Fashion-MNIST, 32 workers, 160 steps" in text
+    assert r"\caption{Accuracy in \% (worst of 8). LeNet-5 (unpadded) on Fashion-MNIST, 32 workers, 160 steps" in text
     assert r"39.1$\pm$0.9" in text and r"46.6$\pm$0.4" not in text and "--table accuracy" in text
     assert r"46.6$\pm$0.4" in report("first", "--format", "latex", "--table", "accuracy")
 
@@ -57,8 +57,8 @@ def test_a_wide_table_keeps_every_label_and_number():
 
 
 def test_a_label_that_follows_from_no_other_stays_with_its_row():
-    rows = [[method, f"{'long ' * 12}{variant}", 1] for method in "AB" for variant in "xy"]
-    text = layout.as_latex(Block("", ["method", "variant", "value"], rows, 2))
+    rows = [[method, f"{'long ' * 12}{variant}", *["88.8±0.1"] * 6] for method in "AB" for variant in "xy"]
+    text = layout.as_latex(Block("", ["method", "variant", *"abcdef"], rows, 2))
     assert re.findall(r"(\w), variant [a-z ]+ (\w)\b\\strut", text) == [("A", "x"), ("A", "y"), ("B", "x"), ("B", "y")]
 
 
