@@ -277,7 +277,7 @@ def test_figures_spell_a_skew_as_the_tables_do(runs):
     for skew in ("iid", "dirichlet:0.1"):
         runs.write([[0.1, 0.1], [0.5, 0.5], [0.9, 0.9]], {"skew": skew})
     ticks = figures.by_skew(runs.grid()).figure.axes[0].get_xticklabels()
-    titles = [panel.get_title("left") for panel in figures.by_epochs(runs.grid()).figure.axes]
+    titles = [panel.get_title() for panel in figures.by_epochs(runs.grid()).figure.axes]
     assert [" ".join(tick.get_text().split()) for tick in ticks] == titles == ["IID", "Dirichlet α = 0.1"]
     assert "| mean worker: IID | mean worker: Dirichlet α = 0.1 |" in layout.as_markdown(
         table.all_blocks(runs.load(), runs.grid())["accuracy"]

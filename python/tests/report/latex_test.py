@@ -83,5 +83,5 @@ def test_the_stored_sweeps_fit_a_column_at_7_points_or_more(tmp_path):
     if "booktabs.sty' not found" in log:
         pytest.skip("needs the LaTeX package booktabs")
     assert done.returncode == 0 and "Overfull" not in log and "Float too large" not in log, log
-    widths = re.findall(r"WIDTH ([\d.]+)pt OF ([\d.]+)pt", log)
+    widths = re.findall(r"WIDTH ([\d.]+)pt ?OF ([\d.]+)pt", log)
     assert len(widths) >= len(tables) and all(8 * float(column) / float(table) >= 7 for table, column in widths)

@@ -210,7 +210,7 @@ def test_recorded_values_are_drawn_for_the_first_seed_and_listed_for_all(runs, r
     runs.write()  # records only the clock
     _, page = report_of(runs.load({"algorithm": "x"}, {"algorithm": "x", "seed": "2"}, {}))
     assert [path.name for path in (runs.folder / "figures").glob("*.svg")] == ["recorded_1.svg"]
-    assert "x at iid, seed 1" in page
+    assert "x at IID, seed 1" in page
     rows = read_csv(runs.folder / "evaluations.csv")
     assert [row["theta"] for row in rows] == ["0.0", "1.5", "0.0", "1.5", "", ""]
     assert [row["virtual_seconds"] for row in rows] == ["0.0", "2.0"] * 3

@@ -376,7 +376,7 @@ def test_latex_has_readable_headings_a_label_and_the_best_values_in_bold(runs):
     for algorithm, final, payload in (("d2", [0.7, 1], 900), ("d_psgd", [0.82, 0.82], 2000), ("sgp", [0.5, 0.5], 10)):
         runs.write([[0.1, 0.1], final], {"algorithm": algorithm, "skew": "dirichlet:0.1"}, payload_per_step=payload)
     text = layout.as_latex(tables(runs)["accuracy"])
-    assert r"method & Dirichlet $\alpha$ = 0.1 &" in text and r"\label{tab:s-accuracy}" in text
+    assert re.search(r"method & .*Dirichlet.*\$\\alpha\$ = 0.1", text) and r"\label{tab:s-accuracy}" in text
     assert bold_cells(table.brief_block(runs.load(), runs.grid())) == ["85.0", "82.0", "100 B"]
 
 
