@@ -7,6 +7,7 @@ set(SLOWER
   "python/tests/bench/bench_kernels_test"
   "python/tests/bench/bench_train_test"
   "python/tests/bench/commands_test"
+  "python/tests/bench/compute_report_test"
   "python/tests/tools/cuda_resources_test"
   "python/tests/tools/first_gpu_test"
   "python/tests/bench/gpu_day_test"
