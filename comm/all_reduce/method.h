@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "comm/exchange/placement.h"
+#include "comm/topology/all_reduce_traffic.h"
 
 namespace skewbench::all_reduce {
 
@@ -18,18 +19,15 @@ struct Method {
   std::vector<int> groups = {0};
 };
 
-/// Returns the offset of slice `part` when `count` elements are split into `parts` slices.
-/// Slices are whole cache lines, so the last ones may be empty.
-int64_t slice_begin(int part, int parts, int64_t count);
-int64_t slice_length(int parts, int64_t count);  ///< length of a full slice
+using topology::plain_host_bytes;
+using topology::slice_begin;
+using topology::slice_length;
 
-/// Returns a group for each host if that is predicted to be clearly faster than a single group, for `count` elements
-/// of `element_bytes` each. `hosts` is as from Communicator::hosts(). The answer is the same on every rank.
-Method choose_method(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
-                     int64_t element_bytes, bool on_device);
-
-/// Returns the most bytes that a host sends to others with that method. Its chunks are taken to be equal.
-double plain_host_bytes(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
-                        int64_t element_bytes, bool on_device);
+/// Returns the method with topology::all_reduce_groups(). `hosts` is as from Communicator::hosts().
+/// The answer is the same on every rank.
+inline Method choose_method(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+                            int64_t element_bytes, bool on_device) {
+  return {Method::fixed_order, topology::all_reduce_groups(placement, hosts, count, element_bytes, on_device)};
+}
 
 }  // namespace skewbench::all_reduce

@@ -1,13 +1,13 @@
 // Predicts the time of each method. Times are given as the bytes that a host's link carries meanwhile,
 // so no link speed is needed.
-#include "comm/all_reduce/method.h"
+#include "comm/topology/all_reduce_traffic.h"
 
 #include <algorithm>
 #include <map>
 
 #include "base/integers.h"
 
-namespace skewbench::all_reduce {
+namespace skewbench::topology {
 namespace {
 
 constexpr int64_t kLine = 16;  // elements
@@ -28,7 +28,7 @@ struct DirectLoads {
   LinkLoads scatter, gather;
 };
 
-DirectLoads direct_loads(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+DirectLoads direct_loads(const RankPlacement& placement, const std::vector<int>& hosts, int64_t count,
                          int64_t element_bytes) {
   struct Host {
     double ranks = 0, workers = 0, owned = 0;  // `owned` are the bytes of its slices
@@ -81,19 +81,19 @@ int64_t slice_length(int parts, int64_t count) { return round_up(ceil_div(count,
 
 int64_t slice_begin(int part, int parts, int64_t count) { return std::min(part * slice_length(parts, count), count); }
 
-Method choose_method(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
-                     int64_t element_bytes, bool on_device) {
-  const std::vector<int> groups = groups_by_host(hosts);
+std::vector<int> all_reduce_groups(const RankPlacement& placement, const std::vector<int>& hosts, int64_t count,
+                                   int64_t element_bytes, bool on_device) {
+  std::vector<int> groups = groups_by_host(hosts);
   const double round = on_device ? kRoundOnDevice : kRoundOnHost;
   const double by_host = pipelined_cost(groups, hosts, static_cast<double>(count * element_bytes), round);
   const auto [scatter, gather] = direct_loads(placement, hosts, count, element_bytes);
-  if (kMargin * by_host < scatter.busiest() + gather.busiest() + 2 * round) return {Method::fixed_order, groups};
-  return {Method::fixed_order};
+  if (kMargin * by_host < scatter.busiest() + gather.busiest() + 2 * round) return groups;
+  return {0};
 }
 
-double plain_host_bytes(const exchange::Placement& placement, const std::vector<int>& hosts, int64_t count,
+double plain_host_bytes(const RankPlacement& placement, const std::vector<int>& hosts, int64_t count,
                         int64_t element_bytes, bool on_device) {
-  const std::vector<int> groups = choose_method(placement, hosts, count, element_bytes, on_device).groups;
+  const std::vector<int> groups = all_reduce_groups(placement, hosts, count, element_bytes, on_device);
   std::vector<double> sent(hosts.size());
   if (groups.size() == 1) {
     const auto [scatter, gather] = direct_loads(placement, hosts, count, element_bytes);
@@ -110,4 +110,4 @@ double plain_host_bytes(const exchange::Placement& placement, const std::vector<
   return std::ranges::max(sent);
 }
 
-}  // namespace skewbench::all_reduce
+}  // namespace skewbench::topology
