@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import sys
 import tempfile
@@ -143,12 +144,20 @@ def compare(check: Check, network: str, case: str, method: Method, tcp: Tcp) -> 
     return [*times, f"{1e3 * report.mean_lateness:.2f}", f"{1e3 * report.worst_lateness:.0f}"]
 
 
+def links_text(check: Check) -> str:
+    """Returns the network file of hosts with equal links. If workers share them, they are nodes of one rank."""
+    if check.workers == check.hosts:
+        return f"from,to,latency,bandwidth\nsite,site,{check.network}\n"
+    rows = [f"host{a},host{b},{check.network},\n" for a, b in itertools.combinations(range(1, check.hosts + 1), 2)]
+    return "".join(["from,to,latency,bandwidth,ranks\n*,*,,,1\n", *rows])
+
+
 def print_table(check: Check, folder: Path) -> None:
     """Prints a table in Markdown, row by row. Raises Error."""
     network = check.network
     if "," in network:
         network = str(folder / "links.csv")
-        Path(network).write_text(f"from,to,latency,bandwidth\nsite,site,{check.network}\n")
+        Path(network).write_text(links_text(check))
     task = f"--dataset synthetic:{check.image_side}x{check.image_side}x1,10,256,10 {COMMON}"
     sample_time = f"{measure_sample_time(task):.3g}"
     case = f"{task} --workers {check.workers} --network {network} --sample-time {sample_time}"

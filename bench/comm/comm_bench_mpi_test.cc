@@ -124,8 +124,8 @@ TEST(Links, OnlyALinkThatIsFarAndFastGetsLongMessages) {
 TEST(Links, HostsAppearInTheOrderOfTheirRanks) {
   if (all().size() != 5) return;
   const std::string text = measure_links(all(), {"c", "b", "c", "a", "a"});
-  const std::string rows = std::regex_replace(text, std::regex(R"(,[\d.]+us,[\d.]+Mbit/s\n)"), " ");
-  EXPECT_EQ(rows, "from,to,latency,bandwidth\nc,b c,c c,a b,a a,a ");
+  const std::string rows = std::regex_replace(text, std::regex(R"(,[\d.]+us,[\d.]+Mbit/s,\n)"), " ");
+  EXPECT_EQ(rows, "from,to,latency,bandwidth,ranks\nc,b c,c c,a b,a a,a c,*,,,2\nb,*,,,1\na,*,,,2\n");
   EXPECT_EQ(text.find(",0.000"), std::string::npos) << text;
 }
 

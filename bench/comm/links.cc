@@ -78,9 +78,9 @@ std::vector<std::string> site_names(std::vector<std::string> hosts) {
   return hosts;
 }
 
-/// Collective. Measures the pairs of each round at the same time. Returns a table with the `names` of their ranks.
+/// Collective. Measures the pairs of each round at the same time. Returns rows with the `names` of their ranks.
 std::string measure_rounds(const exchange::Communicator& all, const std::vector<std::vector<RankPair>>& rounds,
-                           const std::vector<std::string>& names) {
+                           const std::vector<std::string>& names, const char* end_of_row) {
   std::vector<std::pair<RankPair, topology::Link>> links;
   for (const std::vector<RankPair>& pairs : rounds) {
     if (pairs.empty()) continue;
@@ -101,10 +101,11 @@ std::string measure_rounds(const exchange::Communicator& all, const std::vector<
   // The row order determines the site order, unless the site names are numbered.
   std::ranges::sort(links, {}, [](const auto& each) { return each.first; });
 
-  std::string text = "from,to,latency,bandwidth\n";
+  std::string text;
   for (const auto& [pair, link] : links)
-    text += fmt::format("{},{},{:.3f}us,{:.3f}Mbit/s\n", names[static_cast<std::size_t>(pair.first)],
-                        names[static_cast<std::size_t>(pair.second)], link.latency * 1e6, link.bandwidth * 8e-6);
+    text += fmt::format("{},{},{:.3f}us,{:.3f}Mbit/s{}", names[static_cast<std::size_t>(pair.first)],
+                        names[static_cast<std::size_t>(pair.second)], link.latency * 1e6, link.bandwidth * 8e-6,
+                        end_of_row);
   return text;
 }
 
@@ -163,7 +164,11 @@ std::vector<std::vector<RankPair>> schedule_pairs(const std::vector<std::string>
 }
 
 std::string measure_links(const exchange::Communicator& all, const std::vector<std::string>& hosts) {
-  return measure_rounds(all, schedule_pairs(hosts), site_names(hosts));
+  const std::vector<std::string> names = site_names(hosts);
+  std::string text = "from,to,latency,bandwidth,ranks\n" + measure_rounds(all, schedule_pairs(hosts), names, ",\n");
+  for (const std::vector<int>& ranks : ranks_by_host(hosts))
+    text += fmt::format("{},*,,,{}\n", names[static_cast<std::size_t>(ranks.front())], ranks.size());
+  return text;
 }
 
 std::vector<std::vector<RankPair>> schedule_rank_pairs(const std::vector<std::string>& hosts) {
@@ -194,7 +199,7 @@ std::string measure_rank_links(const exchange::Communicator& all, const std::vec
   for (const std::vector<int>& ranks : ranks_by_host(hosts))
     for (std::size_t local = 0; local < ranks.size(); ++local)
       names[static_cast<std::size_t>(ranks[local])] += fmt::format(":{}", local);
-  return measure_rounds(all, rounds, names);
+  return "from,to,latency,bandwidth\n" + measure_rounds(all, rounds, names, "\n");
 }
 
 std::string write_links(const std::string& stem, const std::string& kind, const std::string& text) {

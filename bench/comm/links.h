@@ -30,7 +30,7 @@ topology::Link measure_link(const exchange::Communicator& communicator);
 std::vector<std::vector<RankPair>> schedule_pairs(const std::vector<std::string>& hosts);
 
 /// Collective. Measures the link of each of those pairs, and returns the text of a network file
-/// with one site per host.
+/// with a node for each host.
 std::string measure_links(const exchange::Communicator& all, const std::vector<std::string>& hosts);
 
 /// Returns rounds of pairs in which every rank meets a rank of the previous and of the next host, or two ranks of the

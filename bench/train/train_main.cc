@@ -81,13 +81,11 @@ Settings agree_on_settings(const CommandLine& line, const exchange::Communicator
   return *settings;
 }
 
-/// Returns an order of the ranks that puts neighbours on the same host. An algorithm that all-reduces while it trains
-/// keeps the order, because that needs consecutive ranks on a host. One in Python may, and most on a star do.
+/// Returns an order of the ranks that puts neighbours on the same host.
 topology::RankOrder order_for_training(const Settings& settings, const std::vector<int>& hosts) {
-  const AlgorithmEntry& algorithm = find_algorithm(settings.options.text("algorithm")).entry;
-  if (algorithm.uses_all_reduce || settings.algorithm_file || algorithm.runs_on == star) return {};
-  const bool relays = algorithm.runs_on == trees || algorithm.runs_on == one_tree;
-  const bool is_per_edge = relays || algorithm.is_asynchronous || settings.hyper.absence.any();
+  const std::optional<topology::Copies> copies = copies_for_placement(settings);
+  if (!copies) return {};
+  const bool is_per_edge = copies == topology::Copies::per_edge;
   return exchange::choose_rank_order(settings.topology,
                                      is_per_edge ? exchange::Addressing::per_edge : exchange::Addressing::per_worker,
                                      settings.options.text("exchange"), hosts);

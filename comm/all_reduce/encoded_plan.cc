@@ -3,7 +3,7 @@
 #include <numeric>
 
 #include "comm/all_reduce/method.h"
-#include "comm/topology/timing.h"
+#include "comm/topology/node_timing.h"
 
 namespace skewbench::all_reduce {
 
@@ -51,22 +51,16 @@ double EncodedPlan::grouped_seconds(const topology::Network& network) const {
   const auto plain = static_cast<double>(elements({0, 1}) * element_bytes_);
   const auto encoded = static_cast<double>(max_slice_bytes_);
   const auto summed = [&](int i) { return summed_by({i, i + 1}, group_of(i)); };
-  const auto kept = [&](int i) { return summed(i).within({i, i + 1}).size(); };
-  double within_groups = 0, to_owners = 0;
-  for (int from = 0; from < workers_; ++from) {
-    const Interval group = members(group_of(from)), slices = summed(from);
-    for (int to = group.first; to < group.last; ++to) {
-      if (to == from) continue;
-      const double bytes = summed(to).size() * plain;
-      const double sent = (workers_ - slices.size()) * plain, received = (group.size() - 1) * bytes;
-      within_groups = std::max(within_groups, topology::message_seconds(network, from, to, bytes, sent, received));
+  const double within_groups = topology::round_seconds(network, workers_, [&](const topology::AddMessage& add) {
+    for (int from = 0; from < workers_; ++from) {
+      const Interval group = members(group_of(from));
+      for (int to = group.first; to < group.last; ++to) add(from, to, summed(to).size() * plain);
     }
-    for (int to = slices.first; to < slices.last; ++to) {
-      if (to == from) continue;
-      const double sent = (slices.size() - kept(from)) * encoded, received = (groups() - kept(to)) * encoded;
-      to_owners = std::max(to_owners, topology::message_seconds(network, from, to, encoded, sent, received));
-    }
-  }
+  });
+  const double to_owners = topology::round_seconds(network, workers_, [&](const topology::AddMessage& add) {
+    for (int from = 0; from < workers_; ++from)
+      for (int to = summed(from).first; to < summed(from).last; ++to) add(from, to, encoded);
+  });
   const topology::Route direct{topology::Route::Kind::direct};
   const double all_gather =
       topology::time_collective(network, workers_, topology::Collective::gather, encoded, direct).seconds;

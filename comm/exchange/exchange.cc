@@ -200,6 +200,7 @@ void Exchange::start(int64_t round, int64_t phase_index, const std::vector<int>&
   }
   active_channels_ = channels;
   phase_ = phase_index;
+  if (is_timed_ && meter_.clock.needs_counts()) count_messages_of_all_workers();
   if (is_timed_) time_messages(/*with_remote_receivers=*/true);
   is_readable_ = false;
   on_host_.clear();
@@ -272,18 +273,40 @@ void Exchange::add_arrival_times(const PhasePlan& phase) {
   on_host_.is_used = true;
 }
 
+/// Lists a worker's messages of this round for the simulated clock. A remote worker's must have fixed lengths.
+void Exchange::list_messages(int from, std::vector<topology::Outgoing>& messages) const {
+  messages.clear();
+  for (const int handle : active_channels_) {
+    const ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
+    const std::span<const int> receivers = channel.plan->graph->out(from);
+    for (const int to : receivers) {
+      const int64_t count = placement_.hosts(from) ? sent(channel, from, to).count : channel.spec.bound;
+      const bool is_copy = channel.spec.addressing == Addressing::per_worker && to != receivers.front();
+      messages.push_back({to, static_cast<double>(count * channel.spec.element_bytes), is_copy});
+    }
+  }
+}
+
+/// Every rank knows all messages of fixed lengths. Only other rounds need communication.
+void Exchange::count_messages_of_all_workers() {
+  const bool are_known = std::ranges::all_of(
+      active_channels_, [this](int handle) { return channels_[static_cast<std::size_t>(handle)].spec.fixed_length; });
+  std::vector<topology::Outgoing> messages;
+  for (int from = 0; from < placement_.workers(); ++from) {
+    if (!are_known && !placement_.hosts(from)) continue;
+    list_messages(from, messages);
+    meter_.clock.count(from, messages);
+  }
+  if (!are_known && communicator().size() > 1) meter_.clock.add_counts_of_other_ranks();
+}
+
 /// Computes simulated arrival times. Senders with only local receivers are timed separately,
 /// because they may compute until end().
 void Exchange::time_messages(bool with_remote_receivers) {
   std::vector<topology::Outgoing> messages;
   for (int from = placement_.first(); from < placement_.last(); ++from) {
     if (crosses(phase_, from) != with_remote_receivers) continue;
-    messages.clear();
-    for (const int handle : active_channels_) {
-      const ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
-      for (const int to : channel.plan->graph->out(from))
-        messages.push_back({to, static_cast<double>(sent(channel, from, to).count * channel.spec.element_bytes)});
-    }
+    list_messages(from, messages);
     meter_.clock.send(from, messages);
   }
 }

@@ -176,6 +176,8 @@ class Exchange {
   void add_messages(ChannelState& channel);
   void count_bytes(ChannelState& channel);
   void add_arrival_times(const PhasePlan& phase);
+  void list_messages(int from, std::vector<topology::Outgoing>& messages) const;
+  void count_messages_of_all_workers();
   void time_messages(bool with_remote_receivers);
   void advance_clocks();
   int64_t await_transports(int64_t bytes);

@@ -41,6 +41,30 @@ std::vector<double> RankTimes::swap(std::vector<Outgoing> outgoing, const std::v
   return incoming_;
 }
 
+void RankTimes::sum(std::span<double> numbers) {
+  const auto transfer = [&](const std::vector<Message>& sends, std::vector<Message> receives) {
+    receives_ = std::move(receives);
+    transport_->begin(sends, receives_);
+    transport_->await();
+  };
+  const auto bytes = static_cast<int64_t>(numbers.size_bytes());
+  const int own = placement_.first();
+  if (placement_.rank() != 0) {
+    transfer({{0, numbers.data(), bytes, {own, 0}}}, {});
+    transfer({}, {{0, numbers.data(), bytes, {0, own}}});
+    return;
+  }
+  addends_.resize((placement_.ranks() - 1) * numbers.size());
+  std::vector<Message> requests, replies;
+  for (int rank = 1; rank < placement_.ranks(); ++rank) {
+    requests.push_back({rank, &addends_[(rank - 1) * numbers.size()], bytes, {placement_.first_of(rank), own}});
+    replies.push_back({rank, numbers.data(), bytes, {own, placement_.first_of(rank)}});
+  }
+  transfer({}, requests);
+  for (std::size_t k = 0; k < addends_.size(); ++k) numbers[k % numbers.size()] += addends_[k];
+  transfer(replies, {});
+}
+
 void RankTimes::begin(std::vector<Outgoing> outgoing, const std::vector<int>& senders) {
   outgoing_ = std::move(outgoing);
   std::vector<Message> sends;

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+#include <span>
 #include <vector>
 
 #include "comm/exchange/placement.h"
@@ -30,6 +31,9 @@ class RankTimes {
   /// order. Not between announce() and await_latest().
   std::vector<double> swap(std::vector<Outgoing> outgoing, const std::vector<int>& senders);
 
+  /// Collective. Replaces whole numbers by their sums over the ranks. Not between announce() and await_latest().
+  void sum(std::span<double> numbers);
+
  private:
   void begin(std::vector<Outgoing> outgoing, const std::vector<int>& senders);
   std::vector<Outgoing> latest_for(const std::vector<int>& ranks) const;
@@ -42,6 +46,7 @@ class RankTimes {
   double latest_ = 0;               // maximum time seen since announce()
   std::vector<Outgoing> outgoing_;
   std::vector<double> incoming_;
+  std::vector<double> addends_;  // on rank 0: [other rank][number]
   std::vector<Message> receives_;
   const std::unique_ptr<Transport> transport_;  // last, because its destructor waits for messages
 };

@@ -25,6 +25,7 @@ void SimulatedClock::start(StateTable& state, const Communicator& communicator, 
   rank_times_ = std::make_unique<RankTimes>(communicator, placement);
   times_ = state.declare_worker("virtual_clock", ScalarType::f64, 2, Location::host);
   sent_.resize(static_cast<std::size_t>(placement.workers()));
+  if (speeds.network.has_nodes()) node_round_.emplace(speeds.network);
 }
 
 double SimulatedClock::latest() const {
@@ -92,10 +93,20 @@ double SimulatedClock::seconds_for(int worker, double samples) const {
   return samples * speeds_->sample_time(worker) * speeds_->network.slowdown(worker);
 }
 
+void SimulatedClock::count(int from, const std::vector<topology::Outgoing>& messages) {
+  if (node_round_) node_round_->count(from, messages);
+}
+
+void SimulatedClock::add_counts_of_other_ranks() {
+  if (node_round_) rank_times_->sum(node_round_->loads().counts());
+}
+
 void SimulatedClock::send(int from, std::vector<topology::Outgoing>& messages) {
   if (comm_trace_) comm_trace_->add({.kind = EventKind::send, .worker = from, .messages = messages});
   double& busy_until = clock(from).busy_until;
-  busy_until = topology::send_round(speeds_->network, from, std::max(busy_until, now(from)), messages, sent_);
+  const double start = std::max(busy_until, now(from));
+  busy_until = node_round_ ? node_round_->delivery(from, messages).send(start, sent_)
+                           : topology::send_round(speeds_->network, from, start, messages, sent_);
 }
 
 void SimulatedClock::end_round(std::span<const topology::Incoming> remote) {
@@ -108,6 +119,7 @@ void SimulatedClock::end_round(std::span<const topology::Incoming> remote) {
     wait_until(to, incoming.due(speeds_->network.downlink(to)));
   }
   std::ranges::fill(sent_, topology::Incoming{});
+  if (node_round_) node_round_->clear();
 }
 
 const topology::TimedRoute& SimulatedClock::cached_route(topology::Collective collective, double bytes) {

@@ -7,6 +7,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "base/spread_values.h"
@@ -14,6 +15,7 @@
 #include "comm/exchange/placement.h"
 #include "comm/exchange/rank_times.h"
 #include "comm/topology/comm_trace.h"
+#include "comm/topology/node_timing.h"
 #include "comm/topology/timing.h"
 #include "kernels/device/state.h"
 
@@ -53,6 +55,11 @@ class SimulatedClock {
     clock(worker).now = seconds;
   }
 
+  /// On nodes, a round starts with count() for every worker, because the workers of a node share its uplink.
+  /// If the ranks count only their own workers, they must then call the collective add_counts_of_other_ranks().
+  bool needs_counts() const { return node_round_.has_value(); }
+  void count(int from, const std::vector<topology::Outgoing>& messages);
+  void add_counts_of_other_ranks();
   /// Sends a local worker's messages of a round.
   void send(int from, std::vector<topology::Outgoing>& messages);
   /// [worker]: the summary of what this rank has sent to it in this round. The ranks exchange these.
@@ -100,6 +107,7 @@ class SimulatedClock {
   bool has_announced_ = false;
   int times_ = 0;  // state handle
   std::vector<topology::Incoming> sent_;
+  std::optional<topology::NodeRound> node_round_;
   topology::CommTrace* comm_trace_ = nullptr;
   std::map<std::pair<topology::Collective, double>, topology::TimedRoute> routes_;  // by bytes
 };

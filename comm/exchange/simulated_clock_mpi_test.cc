@@ -86,6 +86,26 @@ TEST(SimulatedClock, ARoundEndsAfterComputationAndAllArrivals) {
   }
 }
 
+TEST(SimulatedClock, WorkersOfANodeShareItsUplinkOnAnyRanks) {
+  // The nodes have the workers 0 1 2 and 3 4. Links have 1 s and 8 B/s within them, and 4 s and 2 B/s between them.
+  const topology::Site node{.name = "node", .uplink = 2, .downlink = 2, .ranks = 3};
+  Speeds speeds = example_speeds();
+  speeds.network = topology::Network({{node}, {{1, 8}}, topology::Link{4, 2}}, kWorkers);
+  const std::vector<char> content(16);
+  for (const bool is_fixed : {true, false}) {
+    TestWorld world(topology::make_topology("star", kWorkers));
+    world.meter.clock.start(world.state, *test_communicator(), world.placement, speeds);
+    const int channel = world.exchange.open({.name = "vector", .bound = 16, .fixed_length = is_fixed});
+    for (int i = world.placement.first(); i < world.placement.last(); ++i)
+      world.exchange.post(channel, i, {content.data(), is_fixed || i != 4 ? 16 : 4});
+    world.exchange.run(0, {channel});
+    // The hub receives from 3 and 4 through one downlink. Its own vector crosses once, and 3 forwards it to 4.
+    const double expected[] = {is_fixed ? 4. + 16 : 4. + 10, 1 + 4, 1 + 4, 4 + 8, 4 + 8 + 1 + 2};
+    for (int i = world.placement.first(); i < world.placement.last(); ++i)
+      EXPECT_EQ(world.meter.clock.now(i), expected[i]) << i;
+  }
+}
+
 TEST(SimulatedClock, ACollectiveStartsWithTheLastWorker) {
   World world("complete");
   for (int i = world.placement.first(); i < world.placement.last(); ++i) world.meter.clock.compute(i, 2);

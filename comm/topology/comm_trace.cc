@@ -6,9 +6,12 @@
 #include <cmath>
 #include <iterator>
 #include <numeric>
+#include <optional>
 #include <sstream>
+#include <utility>
 
 #include "base/error.h"
+#include "comm/topology/node_timing.h"
 
 namespace skewbench::topology {
 namespace {
@@ -24,6 +27,7 @@ const std::vector<std::string> kEventNames = {
 struct Line {
   std::string text, word;
   std::vector<double> numbers;
+  std::vector<std::size_t> bars;  // the indices of the numbers that follow a |
 };
 
 Line read_line(std::istream& text) {
@@ -31,7 +35,14 @@ Line read_line(std::istream& text) {
   REQUIRE(std::getline(text >> std::ws, line.text), "the communication trace ends before its cycle");
   std::istringstream words(line.text);
   words >> line.word;
-  line.numbers.assign(std::istream_iterator<double>(words), {});
+  while (true) {
+    line.numbers.insert(line.numbers.end(), std::istream_iterator<double>(words), {});
+    if (words.eof()) break;
+    words.clear();
+    if (line.word != "send" || words.peek() != '|') break;
+    words.ignore();
+    line.bars.push_back(line.numbers.size());
+  }
   const bool has_negative = std::ranges::any_of(line.numbers, [](double number) { return number < 0; });
   REQUIRE(words.eof() && !has_negative, "the communication trace's line '{}' needs numbers of at least 0", line.text);
   return line;
@@ -62,15 +73,23 @@ bool is_valid(Kind kind, const std::vector<double>& numbers, int workers) {
   }
 }
 
-/// Builds an event from the numbers of its line, which must have passed is_valid().
-Event parse_event(Kind kind, const std::vector<double>& numbers) {
+bool may_be_copy(const std::vector<Outgoing>& messages, std::size_t at) {
+  return at > 0 && messages[at].to > messages[at - 1].to && messages[at].bytes == messages[at - 1].bytes;
+}
+
+/// Builds an event from its line, whose numbers must have passed is_valid().
+Event parse_event(Kind kind, const Line& line) {
+  const std::vector<double>& numbers = line.numbers;
   switch (kind) {
     case Kind::compute:
       return {.kind = kind, .worker = static_cast<int>(numbers[0]), .seconds = numbers[1]};
     case Kind::send: {
       Event event{.kind = kind, .worker = static_cast<int>(numbers[0])};
-      for (std::size_t at = 1; at < numbers.size(); at += 2)
+      for (std::size_t at = 1; at < numbers.size(); at += 2) {
         event.messages.push_back({static_cast<int>(numbers[at]), numbers[at + 1]});
+        event.messages.back().is_copy =
+            may_be_copy(event.messages, at / 2) && !std::ranges::binary_search(line.bars, at);
+      }
       return event;
     }
     case Kind::mean_among:
@@ -98,7 +117,10 @@ std::string format_event(const Event& event) {
       return text + fmt::format(" {} {}", event.worker, event.seconds);
     case Kind::send:
       text += fmt::format(" {}", event.worker);
-      for (const Outgoing& message : event.messages) text += fmt::format(" {} {}", message.to, message.bytes);
+      for (std::size_t at = 0; at < event.messages.size(); ++at) {
+        const auto& [to, bytes, is_copy] = event.messages[at];
+        text += fmt::format("{} {} {}", may_be_copy(event.messages, at) && !is_copy ? " |" : "", to, bytes);
+      }
       return text;
     case Kind::round:
     case Kind::await:
@@ -111,16 +133,27 @@ std::string format_event(const Event& event) {
   }
 }
 
+/// Returns the length of the shortest start of a list that gives the list when it is repeated.
+template <class Item>
+std::ptrdiff_t shortest_cycle(const std::vector<Item>& items) {
+  auto end = items.begin() + (items.empty() ? 0 : 1);
+  while (!std::equal(end, items.end(), items.begin())) ++end;
+  return end - items.begin();
+}
+
 /// The clocks of all workers in one process. comm/exchange/simulated_clock.h does the same on any number of ranks.
 class Clocks {
  public:
   Clocks(RoutedNetwork& routed, const Placement& placement)
       : routed_(routed), network_(routed.network()), placement_(placement),
-        workers_(static_cast<int>(placement.size())), now_(workers_), busy_until_(workers_), incoming_(workers_) {}
+        workers_(static_cast<int>(placement.size())), now_(workers_), busy_until_(workers_), incoming_(workers_) {
+    if (network_.has_nodes()) node_round_.emplace(network_);
+  }
 
   double latest() const { return std::ranges::max(now_); }
   bool has_unreceived_messages() const {
-    return std::ranges::any_of(incoming_, [](const Incoming& incoming) { return incoming.bytes > 0; });
+    return !waiting_.empty() ||
+           std::ranges::any_of(incoming_, [](const Incoming& incoming) { return incoming.bytes > 0; });
   }
 
   /// Returns when each worker can compute and when it can send, in seconds after latest().
@@ -161,6 +194,12 @@ class Clocks {
   }
 
  private:
+  struct Send {
+    int from;
+    double start;
+    std::vector<Outgoing> messages;
+  };
+
   static void set_all(std::vector<double>& times, double seconds) { std::ranges::fill(times, seconds); }
 
   int placed(int worker) const { return placement_[worker]; }
@@ -169,11 +208,24 @@ class Clocks {
 
   void send(int from, const std::vector<Outgoing>& messages) {
     messages_.clear();
-    for (const Outgoing& message : messages) messages_.push_back({placed(message.to), message.bytes});
-    busy_until_[from] = send_round(network_, from, std::max(busy_until_[from], now_[from]), messages_, incoming_);
+    for (const Outgoing& message : messages) messages_.push_back({placed(message.to), message.bytes, message.is_copy});
+    const double start = std::max(busy_until_[from], now_[from]);
+    if (node_round_)
+      waiting_.push_back({from, start, messages_});
+    else
+      busy_until_[from] = send_round(network_, from, start, messages_, incoming_);
+  }
+
+  void send_on_nodes(NodeRound& round) {
+    round.clear();
+    for (const Send& each : waiting_) round.count(each.from, each.messages);
+    for (const auto& [from, start, messages] : waiting_)
+      busy_until_[from] = round.delivery(from, messages).send(start, incoming_);
+    waiting_.clear();
   }
 
   void end_round() {
+    if (node_round_) send_on_nodes(*node_round_);
     for (int i = 0; i < workers_; ++i) now_[i] = std::max(now_[i], incoming_[i].due(network_.downlink(i)));
     std::ranges::fill(incoming_, Incoming{});
   }
@@ -199,6 +251,8 @@ class Clocks {
   std::vector<double> now_, busy_until_;
   std::vector<Incoming> incoming_;
   std::vector<Outgoing> messages_;
+  std::optional<NodeRound> node_round_;
+  std::vector<Send> waiting_;  // on nodes: until all bytes of the round are known
 };
 
 /// Detects that the clocks' offsets repeat, by comparing them with a snapshot that is renewed whenever the number of
@@ -271,7 +325,7 @@ CommTrace::CommTrace(std::istream& text) {
     const auto kind = static_cast<Kind>(name - kEventNames.begin());
     REQUIRE(name != kEventNames.end() && !kinds_.empty() && is_valid(kind, line.numbers, workers_),
             "the line '{}' is not a valid event in a step of {} workers", line.text, workers_);
-    kinds_.back().push_back(parse_event(kind, line.numbers));
+    kinds_.back().push_back(parse_event(kind, line));
   }
   for (std::size_t kind = 0; kind < kinds_.size(); ++kind) kind_indices_.emplace(kinds_[kind], kind);
   for (const double kind : line.numbers) {
@@ -295,15 +349,43 @@ std::string CommTrace::text() const {
     text += "step\n";
     for (const Event& event : step) text += format_event(event) + '\n';
   }
-  auto end_of_cycle = steps_.begin() + (steps_.empty() ? 0 : 1);
-  while (!std::equal(end_of_cycle, steps_.end(), steps_.begin())) ++end_of_cycle;
-  return text + fmt::format("cycle {}\n", fmt::join(steps_.begin(), end_of_cycle, " "));
+  return text + fmt::format("cycle {}\n", fmt::join(steps_.begin(), steps_.begin() + shortest_cycle(steps_), " "));
 }
 
 void CommTrace::set_steps(int64_t steps) {
   const std::vector<std::size_t> cycle = steps_;
   steps_.resize(static_cast<std::size_t>(steps));
   for (std::size_t step = 0; step < steps_.size(); ++step) steps_[step] = cycle[step % cycle.size()];
+}
+
+Network CommTrace::place_on(const Network& network) const {
+  if (!network.has_nodes()) return network;
+  using Round = std::vector<std::vector<Edge>>;  // lane k has the edges of each worker's k-th vector
+  std::vector<Round> rounds;
+  Round current;
+  for (const std::size_t kind : steps_)
+    for (const Event& event : kinds_[kind]) {
+      const bool is_mean = event.kind != Kind::compute && event.kind != Kind::send && event.kind != Kind::round &&
+                           event.kind != Kind::gather;
+      if (is_mean) return network;
+      if (event.kind == Kind::round) rounds.push_back(std::exchange(current, {}));
+      std::size_t lanes = 0;
+      for (const Outgoing& message : event.messages) {
+        if (!message.is_copy) current.resize(std::max(current.size(), ++lanes));
+        current[lanes - 1].push_back({event.worker, message.to});
+      }
+    }
+  if (rounds.empty()) return network;
+  rounds.resize(shortest_cycle(rounds));
+  Topology topology;
+  topology.workers = workers_;
+  topology.period = static_cast<int>(rounds.size());
+  for (const Round& round : rounds) topology.lanes = std::max(topology.lanes, static_cast<int>(round.size()));
+  for (Round& round : rounds) {
+    round.resize(topology.lanes);
+    for (std::vector<Edge>& edges : round) topology.graphs.emplace_back(workers_, std::move(edges));
+  }
+  return network.placed_for(topology, Copies::per_host);
 }
 
 std::vector<double> CommTrace::replay(const Network& network, const Route& route,

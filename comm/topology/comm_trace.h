@@ -4,7 +4,8 @@
 //   timetable 2 4000      workers, and the bytes of a model
 //   step                  starts a kind of step; the kinds count from 0
 //   compute 0 0.032       a worker, and its seconds before the slowdown of its site
-//   send 0 1 4000         a sender, then the receiver and the bytes of each message
+//   send 0 1 4000         a sender, then the receiver and the bytes of each message. Consecutive messages of one
+//                         size to ascending receivers are copies of one vector, unless a | separates them.
 //   round                 all workers wait for their messages
 //   mean 4000             an all-reduce of that many bytes; `gather` is an all-gather
 //   start_mean 4000       the same, but non-blocking until `await`
@@ -86,6 +87,10 @@ class CommTrace {
   std::string text() const;
   /// Repeats or truncates the cycle to that many steps. Further steps can then be added.
   void set_steps(int64_t steps);
+
+  /// Returns Network::placed_for() the graphs of the trace's rounds.
+  /// A trace with an all-reduce keeps consecutive workers on a node, as a real job does.
+  Network place_on(const Network& network) const;
 
   /// Returns the time of the slowest worker after each of the `steps`, in seconds. They must ascend.
   /// `route` selects the algorithm of the collectives.

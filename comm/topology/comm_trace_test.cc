@@ -119,12 +119,24 @@ TEST(CommTrace, EveryEventRoundTrips) {
   EXPECT_EQ(parsed(text).text(), text);
 }
 
+TEST(CommTrace, ABarSeparatesVectors) {
+  const std::string text = "timetable 4 40\nstep\nsend 0 1 8 2 8 | 3 8 1 8\nround\ncycle 0\n";
+  CommTrace recorded(4);
+  recorded.set_model_bytes(40);
+  recorded.add({.kind = Kind::send, .messages = {{1, 8}, {2, 8, /*is_copy=*/true}, {3, 8}, {1, 8}}});
+  recorded.add({Kind::round});
+  recorded.end_step();
+  EXPECT_EQ(recorded.text(), text);
+  EXPECT_EQ(parsed(text).text(), text);
+}
+
 TEST(CommTrace, RejectsMalformedText) {
-  for (const char* text : {"", "timetable 0 4\n", "timetable 2 4\nround\ncycle 0\n", "timetable 2 4\nstep\ncycle 1\n",
-                           "timetable 2 4\nstep\ncycle\n", "timetable 2 4\nstep\ncompute 2 1\ncycle 0\n",
-                           "timetable 2 4\nstep\nsend 0 2 8\ncycle 0\n", "timetable 2 4\nstep\nsend 0 1\ncycle 0\n",
-                           "timetable 2 4\nstep\nmean -1\ncycle 0\n", "timetable 2 4\nstep\nmean x\ncycle 0\n",
-                           "timetable 2 4\nstep\nsleep 1\ncycle 0\n", "timetable 2 4\nstep\nround\n"})
+  for (const char* text :
+       {"", "timetable 2 4\nstep\nsend 0 1 8 x\ncycle 0\n", "timetable 0 4\n", "timetable 2 4\nround\ncycle 0\n",
+        "timetable 2 4\nstep\ncycle 1\n", "timetable 2 4\nstep\ncycle\n", "timetable 2 4\nstep\ncompute 2 1\ncycle 0\n",
+        "timetable 2 4\nstep\nsend 0 2 8\ncycle 0\n", "timetable 2 4\nstep\nsend 0 1\ncycle 0\n",
+        "timetable 2 4\nstep\nmean -1\ncycle 0\n", "timetable 2 4\nstep\nmean x\ncycle 0\n",
+        "timetable 2 4\nstep\nsleep 1\ncycle 0\n", "timetable 2 4\nstep\nround\n"})
     EXPECT_THROW(parsed(text), Error) << text;
 }
 

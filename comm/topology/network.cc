@@ -5,6 +5,9 @@
 #include <cmath>
 #include <filesystem>
 #include <numbers>
+#include <numeric>
+
+#include "comm/topology/rank_order.h"
 
 namespace skewbench::topology {
 namespace {
@@ -48,6 +51,13 @@ Sites one_switch(const char* name, Link link) { return {{{name, link.bandwidth, 
 
 Sites data_centre() { return one_switch("node", {0.01 * kMillisecond, 100 * kGbit}); }
 Sites ethernet() { return one_switch("host", {0.1 * kMillisecond, 1 * kGbit}); }
+
+Sites gpu_nodes() {
+  constexpr Link kWithin{0.005 * kMillisecond, 2400 * kGbit}, kBetween{0.01 * kMillisecond, 200 * kGbit};
+  return {{{.name = "node", .uplink = kBetween.bandwidth, .downlink = kBetween.bandwidth, .ranks = 4}},
+          {kWithin},
+          kBetween};
+}
 
 Sites gaia() {
   return in_cities(
@@ -94,14 +104,68 @@ struct NamedNetwork {
 constexpr NamedNetwork kNetworks[] = {
     {"data_centre", "one switch, 10 us and 100 Gbit/s", data_centre},
     {"ethernet", "one switch, 100 us and 1 Gbit/s", ethernet},
+    {"gpu_nodes", "nodes of 4 GPUs: 5 us and 2400 Gbit/s within a node, 10 us and a shared 200 Gbit/s between nodes",
+     gpu_nodes},
     {"gaia", "Gaia's 11 cloud regions, up to 162 ms apart; links of 1 Gbit/s, sites of 10 (Hsieh et al. 2017)", gaia},
     {"regions", "16 cloud regions on six continents, up to 162 ms apart; links of 1 Gbit/s, sites of 5", regions},
     {"edge", "phones that differ 9-fold in speed, with uplinks of 5 to 50 Mbit/s, 10 to 60 ms apart", edge}};
 
 }  // namespace
 
+std::vector<int> ranks_on_nodes(std::vector<int> capacities, int workers) {
+  int ranks = 0;
+  std::size_t nodes = 0;
+  while (nodes < capacities.size() && ranks < workers) ranks = std::min(ranks + capacities[nodes++], workers);
+  capacities.resize(nodes);
+  const auto held_with = [&](int limit) {
+    return std::accumulate(capacities.begin(), capacities.end(), 0,
+                           [&](int sum, int capacity) { return sum + std::min(capacity, limit); });
+  };
+  int limit = 1;
+  while (held_with(limit) < ranks) ++limit;
+  for (int& on_node : capacities) {
+    on_node = std::min({on_node, limit, ranks});
+    ranks -= on_node;
+  }
+  return capacities;
+}
+
+Network::Network(Sites sites, int workers) : sites_(std::move(sites)) {
+  if (!has_sites() || sites_.sites.front().ranks == 0) return;
+  REQUIRE(workers >= 1 && workers <= kMaxWorkers, "nodes hold 1 to {} workers, not {}", kMaxWorkers, workers);
+  std::vector<int> capacities, node_of_ranks;
+  for (const Site& node : sites_.sites) capacities.push_back(node.ranks);
+  if (sites_.between_copies) capacities.assign(workers, sites_.sites.front().ranks);
+  for (const int ranks : ranks_on_nodes(capacities, workers))
+    node_of_ranks.insert(node_of_ranks.end(), ranks, nodes_++);
+  place(std::move(node_of_ranks), workers);
+}
+
+void Network::place(std::vector<int> node_of_ranks, int workers) {
+  node_of_ranks_ = std::move(node_of_ranks);
+  node_of_workers_.resize(workers);
+  const RankPlacement placement = rank_placement();
+  for (int i = 0; i < workers; ++i) node_of_workers_[i] = node_of_ranks_[placement.rank_of(i)];
+}
+
+RankPlacement Network::rank_placement() const {
+  return {static_cast<int>(node_of_workers_.size()), static_cast<int>(node_of_ranks_.size()), /*rank=*/0};
+}
+
+Network Network::placed_for(const Topology& topology, Copies copies) const {
+  Network placed = *this;
+  if (!has_nodes()) return placed;
+  std::vector<int> nodes;
+  for (const int rank :
+       choose_rank_order(topology, {rank_placement().ranks_of_workers(), copies}, node_of_ranks_).ranks)
+    nodes.push_back(node_of_ranks_[rank]);
+  if (!nodes.empty()) placed.place(std::move(nodes), topology.workers);
+  return placed;
+}
+
 Link Network::link(int from, int to) const {
   if (!has_sites()) return {latency_(from, to), bandwidth_(from, to)};
+  if (sites_.between_copies && !share_a_node(from, to)) return *sites_.between_copies;
   return sites_.links[site_index(from) * sites_.sites.size() + site_index(to)];
 }
 
@@ -111,10 +175,10 @@ std::string with_file_prefix(const std::string& name) {
 
 Network make_network(const std::string& name, int workers) {
   const NameWithArgument typed = split_argument(with_file_prefix(name));
-  if (typed.name == "file") return Network(read_sites(typed.argument, workers));
+  if (typed.name == "file") return {read_sites(typed.argument, workers), workers};
   std::vector<std::string> known;
   for (const NamedNetwork& network : kNetworks) {
-    if (name == network.name) return Network(network.make());
+    if (name == network.name) return {network.make(), workers};
     known.emplace_back(network.name);
   }
   std::error_code ignored;

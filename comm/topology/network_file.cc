@@ -4,12 +4,16 @@
 //   paris,lima,95ms,300Mbit/s    a link; it serves both directions unless the other one has a row too
 //   lima,*,,1Gbit/s,2.5          optional: lima's uplink, and how much slower it computes
 //   *,lima,,2Gbit/s              optional: its downlink. The default of both is its fastest link to another site.
+//
+// The optional column `ranks` marks the sites as nodes, in the row of a site's uplink or in the row *,* for all sites.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cctype>
+#include <cmath>
 #include <filesystem>
+#include <limits>
 #include <map>
 #include <numeric>
 
@@ -28,7 +32,10 @@ const std::vector<TableColumn> kLinkColumns = {{.name = "from", .is_number = fal
                                                {.name = "to", .is_number = false},
                                                {.name = "latency"},
                                                {.name = "bandwidth"},
-                                               {.name = "slowdown", .is_optional = true}};
+                                               {.name = "slowdown", .is_optional = true},
+                                               {.name = "ranks", .is_optional = true}};
+/// Joins the workers of one rank, which read each other's memory.
+constexpr Link kSharedMemory{0, std::numeric_limits<double>::infinity()};
 
 /// A site's name, split into text and numbers. In a name such as "lima/3", only the number counts.
 struct NumberedName {
@@ -59,6 +66,14 @@ class LinkRows {
  public:
   void add(const Cells& fields) {
     const std::string &from = fields[0], &to = fields[1], &latency = fields[2], &slowdown = fields[4];
+    if (!fields[5].empty()) {
+      REQUIRE(to == kAnySite && !from.empty(),
+              "the ranks of a node belong in the row '{},*', or in '*,*' for all nodes", from);
+      mark_as_node(from, fields[5]);
+      if (latency.empty() && fields[3].empty() && (slowdown.empty() || from != kAnySite))
+        return set_slowdown(from, slowdown);
+      REQUIRE(from != kAnySite, "the row *,* gives only the ranks of each node");
+    }
     REQUIRE(!from.empty() && !to.empty() && (from != kAnySite || to != kAnySite),
             "it must name two sites, or one and a *");
     REQUIRE(slowdown.empty() || to == kAnySite, "a slowdown belongs in the row '{},*'", from);
@@ -68,36 +83,54 @@ class LinkRows {
     REQUIRE(is_link || latency.empty(), "only a link between two sites has a latency, so omit '{}'", latency);
     const Link link{is_link ? parse_quantity(latency, "the latency", kTimes) : 0, bandwidth};
     REQUIRE(rows_.emplace(std::pair{sender, receiver}, link).second, "{},{} has a row already", from, to);
-    if (slowdown.empty()) return;
-    double& factor = sites_[static_cast<std::size_t>(sender)].slowdown;
-    factor = parse_number(slowdown, "the slowdown");
-    REQUIRE(factor > 0, "the slowdown must be positive, not {}", slowdown);
+    set_slowdown(from, slowdown);
+  }
+
+  /// Call it after the last row. Throws if only some sites are nodes.
+  void finish(const std::string& path) {
+    for (Site& site : sites_)
+      if (site.ranks == 0) site.ranks = ranks_of_all_;
+    const auto unmarked = std::ranges::find(sites_, 0, &Site::ranks);
+    has_nodes_ = std::ranges::any_of(sites_, [](const Site& site) { return site.ranks > 0; });
+    REQUIRE(!has_nodes_ || unmarked == sites_.end(),
+            "{0} has nodes, but gives no ranks for {1}; add them in a row '{1},*', or in '*,*' for all other nodes",
+            path, unmarked->name);
   }
 
   int site_count() const { return static_cast<int>(sites_.size()); }
 
+  FileSize size() const {
+    int workers = 0;
+    for (const Site& site : sites_) workers = std::min(workers + site.ranks, kMaxWorkers);
+    return {has_nodes_ ? workers : site_count(), has_nodes_};
+  }
+
   /// Returns the names of the sites that get no worker.
   std::vector<std::string> unused_sites(int workers) const {
-    if (site_count() <= workers) return {};
+    const int used = used_sites(workers);
+    if (used == site_count()) return {};
     std::vector<std::string> names;
     for (const int site : site_order(sites_)) names.push_back(sites_[static_cast<std::size_t>(site)].name);
-    names.erase(names.begin(), names.begin() + workers);
+    names.erase(names.begin(), names.begin() + used);
     return names;
   }
 
   /// Returns the sites that the workers occupy.
   Sites for_workers(int workers, const std::string& path) const {
     REQUIRE(!sites_.empty(), "lists no link");
-    const int all = site_count(), used = std::min(all, workers);
+    const int all = site_count(), used = used_sites(workers);
+    const std::vector<int> ranks = ranks_by_node(workers);
     Sites network;
     std::vector<int> order = site_order(sites_);
     order.resize(static_cast<std::size_t>(used));
     for (const int from : order) {
-      const bool is_shared = std::ssize(network.sites) + all < workers;
+      const bool is_shared = has_nodes_ ? ranks[network.sites.size()] > 1 : std::ssize(network.sites) + all < workers;
       Site& site = network.sites.emplace_back(sites_[static_cast<std::size_t>(from)]);
       for (const int to : order) {
         const Link* link = find_link(from, to);
         const bool is_needed = from != to || is_shared;
+        REQUIRE(link || !is_needed || from != to || !has_nodes_,
+                "has no row for {0},{0}, which joins the ranks of that node", site.name);
         REQUIRE(link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
                 from == to
                     ? fmt::format(
@@ -106,7 +139,7 @@ class LinkRows {
                     : fmt::format("; check the spelling of both, or derive missing links with `skewbench convert "
                                   "network {} --unit ms --one-way --column latency --shortest-paths`",
                                   path));
-        network.links.push_back(link ? *link : Link{});
+        network.links.push_back(link ? *link : has_nodes_ ? kSharedMemory : Link{});
       }
       site.uplink = own_bandwidth(from, /*is_uplink=*/true);
       site.downlink = own_bandwidth(from, /*is_uplink=*/false);
@@ -116,6 +149,35 @@ class LinkRows {
 
  private:
   static constexpr int kAny = -1;
+
+  void set_slowdown(const std::string& name, const std::string& slowdown) {
+    if (slowdown.empty()) return;
+    double& factor = sites_[static_cast<std::size_t>(site_index(name))].slowdown;
+    factor = parse_number(slowdown, "the slowdown");
+    REQUIRE(factor > 0, "the slowdown must be positive, not {}", slowdown);
+  }
+
+  void mark_as_node(const std::string& name, const std::string& text) {
+    const double count = parse_number(text, "the ranks");
+    REQUIRE(count >= 1 && count <= kMaxWorkers && count == std::floor(count),
+            "the ranks must be a whole number from 1 to {}, not {}", kMaxWorkers, text);
+    const int site = site_index(name);
+    int& ranks = site == kAny ? ranks_of_all_ : sites_[static_cast<std::size_t>(site)].ranks;
+    REQUIRE(ranks == 0, "{},* has a row already", name);
+    ranks = static_cast<int>(count);
+  }
+
+  /// Returns ranks_on_nodes(), or nothing if the sites are no nodes.
+  std::vector<int> ranks_by_node(int workers) const {
+    if (!has_nodes_) return {};
+    std::vector<int> capacities;
+    for (const int site : site_order(sites_)) capacities.push_back(sites_[static_cast<std::size_t>(site)].ranks);
+    return ranks_on_nodes(capacities, workers);
+  }
+
+  int used_sites(int workers) const {
+    return has_nodes_ ? static_cast<int>(ranks_by_node(workers).size()) : std::min(site_count(), workers);
+  }
 
   /// Blanks are no part of a name.
   int site_index(std::string name) {
@@ -153,6 +215,8 @@ class LinkRows {
   std::vector<Site> sites_;
   std::map<std::string, int> numbers_;
   std::map<std::pair<int, int>, Link> rows_;
+  int ranks_of_all_ = 0;  // from the row *,*
+  bool has_nodes_ = false;
 };
 
 LinkRows read_link_rows(const std::string& path) {
@@ -161,6 +225,7 @@ LinkRows read_link_rows(const std::string& path) {
   REQUIRE(!path.ends_with(".gz"), "the network {} is compressed{}", path, advice);
   LinkRows rows;
   read_table(path, "the network", kLinkColumns, [&](const Cells& cells) { rows.add(cells); }, advice);
+  rows.finish(path);
   return rows;
 }
 
@@ -182,22 +247,24 @@ std::vector<int> site_order(const std::vector<Site>& sites) {
   return order;
 }
 
-int sites_in_file(const std::string& network) {
+FileSize size_of_file(const std::string& network) {
   const NameWithArgument typed = split_argument(with_file_prefix(network));
   std::error_code ignored;
   const bool can_be_read_again = std::filesystem::is_regular_file(typed.argument, ignored);  // unlike a pipe
-  return typed.name == "file" && can_be_read_again ? read_link_rows(typed.argument).site_count() : 0;
+  return typed.name == "file" && can_be_read_again ? read_link_rows(typed.argument).size() : FileSize{};
 }
 
 std::string unused_sites_warning(const std::string& network, int workers) {
   constexpr std::size_t kMaxNames = 3;
-  if (sites_in_file(network) <= workers) return "";
+  if (size_of_file(network).workers <= workers) return "";
   const NameWithArgument typed = split_argument(with_file_prefix(network));
   const LinkRows rows = read_link_rows(typed.argument);
   std::vector<std::string> unused = rows.unused_sites(workers);
+  if (unused.empty()) return "";
+  const auto used = rows.site_count() - std::ssize(unused);
   const std::string more = unused.size() > kMaxNames ? fmt::format(" and {} more", unused.size() - kMaxNames) : "";
   unused.resize(std::min(unused.size(), kMaxNames));
-  return fmt::format("only {} of the {} sites of {} have a worker (unused: {}{})", workers, rows.site_count(),
+  return fmt::format("only {} of the {} sites of {} have a worker (unused: {}{})", used, rows.site_count(),
                      std::filesystem::path(typed.argument).filename().string(), fmt::join(unused, ", "), more);
 }
 
@@ -211,15 +278,26 @@ Sites read_sites(const std::string& path, int workers) {
 }
 
 std::string links_text(const Network& network, int workers) {
-  const auto name = [&](int i) { return csv_cell(fmt::format("{}/{}", network.site_name(i), i)); };
-  std::string text = "from,to,latency,bandwidth,slowdown\n";
+  const bool has_nodes = network.has_nodes();
+  std::vector<int> firsts;  // the first worker of each site
   for (int i = 0; i < workers; ++i)
-    text += fmt::format("{0},*,,{1}B/s,{2}\n*,{0},,{3}B/s,\n", name(i), network.uplink(i), network.slowdown(i),
-                        network.downlink(i));
-  for (int from = 0; from < workers; ++from)
-    for (int to = 0; to < workers; ++to) {
+    if (!has_nodes || network.node_of_workers()[i] == std::ssize(firsts)) firsts.push_back(i);
+  const auto name = [&](int i) { return csv_cell(fmt::format("{}/{}", network.site_name(i), i)); };
+  const char* const no_ranks = has_nodes ? "," : "";
+  std::string text = fmt::format("from,to,latency,bandwidth,slowdown{}\n", has_nodes ? ",ranks" : "");
+  for (const int i : firsts) {
+    const std::string ranks = has_nodes ? fmt::format(",{}", network.node_capacity(i)) : "";
+    // A single node may have no uplink or downlink.
+    const std::string uplink = has_nodes && network.uplink(i) == 0 ? "" : fmt::format("{}B/s", network.uplink(i));
+    text += fmt::format("{},*,,{},{}{}\n", name(i), uplink, network.slowdown(i), ranks);
+    if (!has_nodes || network.downlink(i) > 0)
+      text += fmt::format("*,{},,{}B/s,{}\n", name(i), network.downlink(i), no_ranks);
+  }
+  for (const int from : firsts)
+    for (const int to : firsts) {
       const Link link = network.link(from, to);
-      if (from != to) text += fmt::format("{},{},{}s,{}B/s,\n", name(from), name(to), link.latency, link.bandwidth);
+      if (from != to || (has_nodes && std::isfinite(link.bandwidth)))
+        text += fmt::format("{},{},{}s,{}B/s,{}\n", name(from), name(to), link.latency, link.bandwidth, no_ranks);
     }
   return text;
 }

@@ -6,17 +6,12 @@
 #include <limits>
 
 #include "base/error.h"
+#include "comm/topology/node_timing.h"
 
 namespace skewbench::topology {
 namespace {
 
 constexpr int kMaxHubs = 256;
-
-/// The time that a message takes beyond its latency.
-double transfer_seconds(const Network& network, int from, int to, double bytes, double sent, double received) {
-  return std::max(
-      {bytes / network.link(from, to).bandwidth, sent / network.uplink(from), received / network.downlink(to)});
-}
 
 /// Times the routes of one collective.
 struct RouteTimer {
@@ -83,9 +78,22 @@ struct RouteTimer {
     }
     return upload + download;
   }
+
+  /// The route must be a ring, a tree, direct or through a given hub.
+  double seconds(const Route& route) const {
+    if (network.has_nodes())
+      return cost_on_nodes(network, is_mean ? Collective::mean : Collective::gather, bytes, route).seconds;
+    if (route.hub) return through(*route.hub);
+    return route.kind == Route::Kind::ring ? ring() : route.kind == Route::Kind::tree ? tree() : direct();
+  }
 };
 
 }  // namespace
+
+double transfer_seconds(const Network& network, int from, int to, double bytes, double sent, double received) {
+  return std::max({bytes / network.link(from, to).bandwidth, sent / network.sending_port(from, to),
+                   received / network.receiving_port(from, to)});
+}
 
 double message_seconds(const Network& network, int from, int to, double bytes, double sent, double received) {
   return network.link(from, to).latency + transfer_seconds(network, from, to, bytes, sent, received);
@@ -97,7 +105,9 @@ void Incoming::merge(const Incoming& other) {
   bytes += other.bytes;  // whole numbers, so the order does not matter
 }
 
-double Incoming::due(double downlink) const { return bytes > 0 ? std::max(ends_at, begins_at + bytes / downlink) : 0; }
+double Incoming::due(double downlink) const {
+  return bytes > 0 ? std::max(ends_at, begins_at + bytes / downlink) : ends_at;
+}
 
 double send_round(const Network& network, int from, double start, std::vector<Outgoing>& messages,
                   std::span<Incoming> incoming) {
@@ -121,25 +131,40 @@ double send_round(const Network& network, int from, double start, std::vector<Ou
 double send_async(const Network& network, int from, int to, double bytes, double start, double& uplink_free,
                   double& downlink_free) {
   const Link link = network.link(from, to);
-  uplink_free = std::max(uplink_free, start) + bytes / network.uplink(from);
-  downlink_free = std::max(downlink_free, start) + bytes / network.downlink(to);
+  uplink_free = std::max(uplink_free, start) + bytes / network.sending_port(from, to);
+  downlink_free = std::max(downlink_free, start) + bytes / network.receiving_port(from, to);
   return std::max({start + bytes / link.bandwidth, uplink_free, downlink_free}) + link.latency;
 }
 
-double step_seconds(const Network& network, const Topology& topology, double bytes, double compute) {
+double step_seconds(const Network& network, const Topology& topology, double bytes, double compute, Copies copies) {
   const auto workers = static_cast<std::size_t>(topology.workers);
   std::vector<double> now(workers), send_end(workers);
   std::vector<Outgoing> messages;
+  const auto messages_of = [&](int phase, int from) -> std::vector<Outgoing>& {
+    messages.clear();
+    for (int lane = 0; lane < topology.lanes; ++lane) {
+      const std::span<const int> receivers = topology.graph(phase, lane).out(from);
+      for (const int to : receivers)
+        messages.push_back({to, bytes / topology.lanes, copies != Copies::per_edge && to != receivers.front()});
+    }
+    return messages;
+  };
+  std::vector<std::vector<Delivery>> deliveries(network.has_nodes() ? topology.period : 0);  // [phase][sender]
+  for (int phase = 0; phase < std::ssize(deliveries); ++phase) {
+    NodeRound round(network);
+    for (int from = 0; from < topology.workers; ++from) round.count(from, messages_of(phase, from));
+    for (int from = 0; from < topology.workers; ++from)
+      deliveries[phase].push_back(round.delivery(from, messages_of(phase, from)));
+  }
   const auto take_steps = [&](int steps) {
-    for (int step = 0; step < steps; ++step) {
+    for (int phase = 0; phase < steps * topology.stages(); ++phase) {
       std::vector<Incoming> incoming(workers);
       for (std::size_t i = 0; i < workers; ++i) {
         const int from = static_cast<int>(i);
-        now[i] += compute * network.slowdown(from);
-        messages.clear();
-        for (int lane = 0; lane < topology.lanes; ++lane)
-          for (const int to : topology.graph(step, lane).out(from)) messages.push_back({to, bytes / topology.lanes});
-        send_end[i] = send_round(network, from, std::max(now[i], send_end[i]), messages, incoming);
+        if (phase % topology.stages() == 0) now[i] += compute * network.slowdown(from);
+        const double start = std::max(now[i], send_end[i]);
+        send_end[i] = network.has_nodes() ? deliveries[phase % topology.period][i].send(start, incoming)
+                                          : send_round(network, from, start, messages_of(phase, from), incoming);
       }
       for (std::size_t i = 0; i < workers; ++i)
         now[i] = std::max(now[i], incoming[i].due(network.downlink(static_cast<int>(i))));
@@ -148,7 +173,7 @@ double step_seconds(const Network& network, const Topology& topology, double byt
   };
   // On a directed ring the pattern of waiting repeats after a lap, so both parts are whole laps and whole periods.
   const int lap = topology.graph(0).is_complete() ? 2 : 2 * topology.workers,
-            steps = lap * topology.period * std::max(1, 200 / lap);
+            steps = lap * topology.named().period * std::max(1, 200 / lap);
   const double warmed_up = take_steps(steps);
   return (take_steps(steps) - warmed_up) / steps;
 }
@@ -190,32 +215,35 @@ Route parse_route(const std::string& text, int workers) {
 TimedRoute time_collective(const Network& network, int workers, Collective collective, double bytes,
                            const Route& allowed) {
   using RouteKind = Route::Kind;
-  if (collective == Collective::encoded_mean)
-    return time_collective(network, workers, Collective::mean, bytes, {RouteKind::direct});
+  if (collective == Collective::encoded_mean) {
+    const Route direct{RouteKind::direct};
+    if (network.has_nodes()) return {direct, cost_on_nodes(network, collective, bytes, direct).seconds};
+    return time_collective(network, workers, Collective::mean, bytes, direct);
+  }
   if (workers == 1) return {allowed.kind == RouteKind::fastest ? Route{RouteKind::ring} : allowed, 0};
   const RouteTimer timer{network, workers, collective == Collective::mean, bytes};
-  if (allowed.kind == RouteKind::direct) return {allowed, timer.direct()};
+  if (allowed.kind == RouteKind::direct) return {allowed, timer.seconds(allowed)};
   if (allowed.kind == RouteKind::best) {
     const double ring_tree_or_hub = time_collective(network, workers, collective, bytes).seconds;
     const double one_hop = time_collective(network, workers, Collective::gather, bytes, {RouteKind::direct}).seconds;
-    return {allowed, std::min({ring_tree_or_hub, timer.direct(), one_hop})};
+    return {allowed, std::min({ring_tree_or_hub, timer.seconds({RouteKind::direct}), one_hop})};
   }
   const auto is_allowed = [&](RouteKind kind) { return allowed.kind == kind || allowed.kind == RouteKind::fastest; };
   TimedRoute best{allowed, std::numeric_limits<double>::infinity()};
-  const auto consider = [&](Route route, double seconds) {
-    if (seconds < best.seconds) best = {route, seconds};
+  const auto consider = [&](Route route) {
+    if (const double seconds = timer.seconds(route); seconds < best.seconds) best = {route, seconds};
   };
-  if (is_allowed(RouteKind::ring)) consider({RouteKind::ring}, timer.ring());
-  if (is_allowed(RouteKind::tree)) consider({RouteKind::tree}, timer.tree());
+  if (is_allowed(RouteKind::ring)) consider({RouteKind::ring});
+  if (is_allowed(RouteKind::tree)) consider({RouteKind::tree});
   if (allowed.hub)
-    consider(allowed, timer.through(*allowed.hub));
+    consider(allowed);
   else if (is_allowed(RouteKind::hub))
-    for (int hub = 0; hub < std::min(timer.distinct(), kMaxHubs); ++hub)
-      consider({RouteKind::hub, hub}, timer.through(hub));
+    for (int hub = 0; hub < std::min(timer.distinct(), kMaxHubs); ++hub) consider({RouteKind::hub, hub});
   return best;
 }
 
 double hub_seconds(const Network& network, int hub, const std::vector<int>& members, double up, double down) {
+  if (network.has_nodes()) return hub_cost_on_nodes(network, hub, members, up, down).seconds;
   const auto others = static_cast<double>(std::ssize(members) - std::ranges::count(members, hub));
   double upload = 0, download = 0;
   for (const int i : members) {

@@ -140,6 +140,7 @@ Network uniform_network(const std::string& text) {
 }
 
 /// Reads traces. Each is followed by a line of steps, and optionally by a line for each placement.
+/// Without a placement, nodes get neighbouring workers.
 /// Prints a line for each trace, network and placement: the seconds of one all-reduce of the model, and then the
 /// seconds after each of those steps.
 void replay(std::istream& input, const PlanOptions& options, const std::vector<std::string>& uniform,
@@ -156,11 +157,16 @@ void replay(std::istream& input, const PlanOptions& options, const std::vector<s
     const std::vector<int64_t> steps = read_integers<int64_t>(input, "the steps after a communication trace");
     std::vector<Placement> placements;
     while (std::isdigit(input.peek())) placements.push_back(read_integers<int>(input, "a placement"));
-    if (placements.empty()) placements.push_back(identity_placement(options.workers));
+    const bool is_placed = !placements.empty();
+    if (!is_placed) placements.push_back(identity_placement(options.workers));
     for (RoutedNetwork& network : networks) {
       const double all_reduce = network.collective_seconds(Collective::mean, comm_trace.model_bytes());
+      std::optional<RoutedNetwork> as_in_a_job;
+      if (!is_placed && network.network().has_nodes())
+        as_in_a_job.emplace(comm_trace.place_on(network.network()), route, options.workers);
       for (const Placement& placement : placements)
-        fmt::print("{} {}\n", all_reduce, fmt::join(comm_trace.fast_replay(network, placement, steps), " "));
+        fmt::print("{} {}\n", all_reduce,
+                   fmt::join(comm_trace.fast_replay(as_in_a_job ? *as_in_a_job : network, placement, steps), " "));
     }
   }
 }

@@ -7,9 +7,14 @@ namespace skewbench::topology {
 
 std::vector<Transfer> transfers_of(int worker, const Graph& graph, const Traffic& traffic,
                                    const std::vector<int>& host_at) {
+  return transfers_of(worker, graph.out(worker), traffic, host_at);
+}
+
+std::vector<Transfer> transfers_of(int worker, std::span<const int> receivers, const Traffic& traffic,
+                                   const std::vector<int>& host_at) {
   const int from = traffic.position_of[worker];
   std::vector<Transfer> transfers;
-  for (const int receiver : graph.out(worker)) {  // they ascend, so those of one position are adjacent
+  for (const int receiver : receivers) {  // they ascend, so those of one position are adjacent
     const int to = traffic.position_of[receiver];
     const bool is_served = traffic.copies != Copies::per_edge && !transfers.empty() && transfers.back().to == to;
     if (to != from && !is_served) transfers.push_back({from, to, receiver});

@@ -1,10 +1,12 @@
 // The messages that a graph causes between ranks and between hosts. Pure functions, without MPI.
-// The transports send these messages, and the search for a rank order counts them.
+// The transports send these messages, the search for a rank order counts them, and the simulated network
+// times them.
 //
 // The workers are dealt out to positions 0, 1, ..., each of which one rank takes.
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "comm/topology/topology.h"
@@ -32,6 +34,10 @@ struct Transfer {
 /// Returns the transfers that bring a worker's messages to the other positions, by ascending receiver.
 /// Those from another position than the worker's are forwarded. `host_at` identifies the host of each position.
 std::vector<Transfer> transfers_of(int worker, const Graph& graph, const Traffic& traffic,
+                                   const std::vector<int>& host_at);
+
+/// The same for one vector and its receivers, which must ascend.
+std::vector<Transfer> transfers_of(int worker, std::span<const int> receivers, const Traffic& traffic,
                                    const std::vector<int>& host_at);
 
 /// Returns the messages that each host sends to other hosts in a round on this graph.

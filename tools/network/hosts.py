@@ -70,7 +70,7 @@ class Hosts:
     """A context in which the hosts host1, host2, ... exist. Leaving it kills whatever still runs on them.
 
     `rate` limits each direction of each host's link, in the units of tc: 500kbit, 1gbit.
-    Alternatively, the hosts emulate the first workers of a --network, with the packet loss rate `loss`.
+    Alternatively, the hosts emulate the first nodes or workers of a --network, with the packet loss rate `loss`.
     Their `switch` then reports its scheduling delay.
     Entering raises Error if the hosts cannot be made.
     """

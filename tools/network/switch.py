@@ -42,11 +42,27 @@ def _compile(source: str, out: Path, *flags: str) -> Path:
     return out
 
 
+def _read_links(network: str, workers: int) -> list[dict[str, str]]:
+    links = programs.output("topology", "--network", network, "--workers", workers, "--links")
+    return list(csv.DictReader(links.splitlines()))
+
+
 def _describe(network: str, count: int) -> list[str]:
-    """Returns the lines of the switch's input for the hosts and for their pairs. Host k is the network's worker k."""
-    links = programs.output("topology", "--network", network, "--workers", count, "--links")
-    rows = list(csv.DictReader(links.splitlines()))
-    sites = [row["from"] for row in rows if row["to"] == "*"]
+    """Returns the lines of the switch's input for the hosts and for their pairs.
+
+    Host k is the network's node k, or without nodes its worker k. Raises Error if there are too few nodes.
+    """
+    workers = count
+    while True:
+        rows = _read_links(network, workers)
+        uplinks = [row for row in rows if row["to"] == "*"]
+        if len(uplinks) >= count:
+            break
+        ranks = sum(int(row["ranks"]) for row in uplinks)
+        if ranks < workers:
+            raise Error(f"{count} hosts need as many nodes, but the network {network} has {len(uplinks)}")
+        workers = ranks + 1  # the first that needs another node
+    sites = [row["from"] for row in uplinks]
     latency = {(row["from"], row["to"]): row["latency"].removesuffix("s") for row in rows}
     bandwidth = {(row["from"], row["to"]): row["bandwidth"].removesuffix("B/s") for row in rows}
     lines = [f"{bandwidth[site, '*']} {bandwidth['*', site]}" for site in sites]

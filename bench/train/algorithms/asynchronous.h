@@ -23,13 +23,13 @@ namespace skewbench::train {
 
 inline const Rejection kNoStreams = {"stream", "its events are planned without waiting for samples"};
 
-/// One number for each worker of the run, the same on every rank.
+/// One number for each worker of the run and `extra` more, the same on every rank.
 template <class Number>
 class ReplicatedArray {
  public:
   template <class T>
-  ReplicatedArray(Context<T>& ctx, const char* name)
-      : values_(ctx.template shared_record<Number>(name, ctx.workers())) {}
+  ReplicatedArray(Context<T>& ctx, const char* name, int extra = 0)
+      : values_(ctx.template shared_record<Number>(name, ctx.workers() + extra)) {}
   Number& operator[](int worker) const { return values_[static_cast<std::size_t>(worker)]; }
 
  private:
@@ -80,8 +80,9 @@ class Asynchronous : public Algorithm {
   /// Returns when a model arrives that is ready to leave now. It queues behind earlier ones.
   double arrival(int from, int to) {
     if (from == to) return now;
-    return topology::send_async(ctx.clock().network(), from, to, model_bytes(), now, uplink_free_[from],
-                                downlink_free_[to]);
+    const topology::Network& network = ctx.clock().network();
+    return topology::send_async(network, from, to, model_bytes(), now, uplink_free_[network.port(from, to)],
+                                downlink_free_[network.port(to, from)]);
   }
   void count_update(int worker, int64_t staleness) {
     ++updates[worker];
@@ -139,8 +140,9 @@ class Asynchronous : public Algorithm {
     }
   }
 
-  const ReplicatedArray<double> due_{ctx, "event_time"}, uplink_free_{ctx, "uplink_free"},
-      downlink_free_{ctx, "downlink_free"};
+  const ReplicatedArray<double> due_{ctx, "event_time"};
+  const ReplicatedArray<double> uplink_free_{ctx, "uplink_free", ctx.clock().network().nodes()},  // [port]
+      downlink_free_{ctx, "downlink_free", ctx.clock().network().nodes()};
   const ReplicatedArray<int64_t> staleness_sum_{ctx, "staleness_sum"};
   const int channel_ = ctx.exchange().open({.name = "model",
                                             .addressing = exchange::Addressing::per_edge,

@@ -58,8 +58,10 @@ std::optional<Default> default_workers(const UserOptions& user) {
     return Default{std::to_string(*size * group_size), "a group for each node of the graph"};
   }
   if (const std::string& network = user.options.text("network"); network.starts_with("file:")) {
-    const int sites = topology::sites_in_file("file:" + partitions::path_of_file(network, user.data_folder));
-    if (sites > std::max(worker_count(user), user.ranks)) return Default{std::to_string(sites), "one per site"};
+    const auto [workers, has_nodes] =
+        topology::size_of_file("file:" + partitions::path_of_file(network, user.data_folder));
+    if (workers > std::max(worker_count(user), user.ranks))
+      return Default{std::to_string(workers), has_nodes ? "one per rank of the nodes" : "one per site"};
   }
   if (user.ranks > user.options.integer("workers")) return Default{std::to_string(user.ranks), "one per rank"};
   return {};

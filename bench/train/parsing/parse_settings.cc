@@ -188,7 +188,7 @@ void copy_simulated_clock(Settings& settings) {
       uses_all_reduce(settings))
     speeds.route.kind = topology::Route::Kind::direct;
   const std::string& network = settings.located.at("network");
-  if (network != "none" && !network.empty()) speeds.network = topology::make_network(network, settings.workers);
+  if (network != "none" && !network.empty()) speeds.network = placed_network(network, settings);
   if (options.text("stream") != "none")
     settings.stream = parse_stream(options.text("stream"), settings.workers, settings.hyper.seed);
 }
@@ -222,6 +222,22 @@ Settings settings_from(const NormalForm& form, const std::string& data) {
 }
 
 }  // namespace
+
+std::optional<topology::Copies> copies_for_placement(const Settings& settings) {
+  const AlgorithmEntry& algorithm = find_algorithm(settings.options.text("algorithm")).entry;
+  if (algorithm.uses_all_reduce || settings.algorithm_file || algorithm.runs_on == star) return {};
+  const bool relays = algorithm.runs_on == trees || algorithm.runs_on == one_tree;
+  const bool is_per_edge = relays || algorithm.is_asynchronous || settings.hyper.absence.any();
+  return is_per_edge ? topology::Copies::per_edge : topology::Copies::per_host;
+}
+
+topology::Network placed_network(const std::string& name, const Settings& settings) {
+  topology::Network network = topology::make_network(name, settings.workers);
+  const bool has_graphs = !settings.topology.graphs.empty();  // the file of an edge list may be missing
+  const std::optional<topology::Copies> copies = copies_for_placement(settings);
+  if (!network.has_nodes() || !has_graphs || !copies) return network;
+  return network.placed_for(settings.topology, *copies);
+}
 
 Settings check_options(Options options, const std::string& data, bool allow_missing_files) {
   check_raw_options(options, data);

@@ -1,6 +1,7 @@
 // Converts options to Settings. This is where most invalid runs are rejected.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "bench/train/settings/settings.h"
@@ -14,5 +15,12 @@ Settings check_options(Options options, const std::string& data = "", bool allow
 
 /// Returns whether the algorithm may average by all-reduce throughout the run.
 bool uses_all_reduce(const Settings& settings);
+
+/// Returns how the algorithm sends, if neighbours should share a host. One that all-reduces while it trains keeps
+/// consecutive workers on a host, because the all-reduce needs them. One in Python may, and most on a star do.
+std::optional<topology::Copies> copies_for_placement(const Settings& settings);
+
+/// Returns the network `name` with the workers where a real job of this case would have them.
+topology::Network placed_network(const std::string& name, const Settings& settings);
 
 }  // namespace skewbench::train

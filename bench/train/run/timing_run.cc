@@ -1,6 +1,7 @@
 #include "bench/train/run/timing_run.h"
 
 #include "bench/train/io/progress.h"
+#include "bench/train/parsing/parse_settings.h"
 #include "bench/train/run/evaluation.h"
 #include "bench/train/run/trainer.h"
 #include "bench/train/tasks/make_task.h"
@@ -106,7 +107,7 @@ std::string time_on_networks(const Settings& settings, const std::vector<std::st
   for (const std::string& name : names) {
     const std::string located =
         partitions::name_by_content(topology::with_file_prefix(name), settings.data, /*is_only_named=*/false).located;
-    networks.push_back(topology::make_network(located, settings.workers));
+    networks.push_back(placed_network(located, settings));
     warn(topology::unused_sites_warning(located, settings.workers));
   }
   const CaseData data = load_case(settings);

@@ -239,5 +239,5 @@ def show_network(result: comm_results.CommResult) -> None:
         return
     path = os.path.relpath(result.network_file)
     workers = max(MIN_COMPARED_WORKERS, len(attributes["placement"].split(", ")))
-    purpose = f"\nTo compare graphs for {workers} workers that each have a link like the measured ones"
+    purpose = f"\nTo compare graphs for {workers} workers on these hosts"
     advise(purpose, ["topology", "--compare", "--workers", str(workers), "--model", "40MB", "--network", path])

@@ -47,8 +47,11 @@ def _read_file(path: Path | None, is_noisy: bool) -> list[Link]:
     for line in path.read_text(encoding="utf-8", errors="replace").splitlines()[1:]:
         if not line or line.startswith("#"):
             continue
+        cells = line.split(",")
+        if cells[1:2] == ["*"]:  # the ranks of a node
+            continue
         try:
-            first, second, latency, bandwidth = line.split(",")
+            first, second, latency, bandwidth = line.removesuffix(",").split(",")
             seconds = float(latency.removesuffix("us")) / 1e6
             bytes_per_second = float(bandwidth.removesuffix("Mbit/s")) * 1e6 / 8
         except ValueError:

@@ -16,6 +16,8 @@ from skewbench.results.run import Run
 ROUTES = ("best", "direct", "hub")  # all-reduce algorithms; see comm/topology/timing.h
 TOUR_TOPOLOGIES = ("ring", "chain", "spanning_tree:ring")
 TOUR_BYTES = 407_080  # of the MLP; one size for all, so that all entries get the same tour
+# These algorithms have a message for each edge. Traces of version 3.0 do not say so.
+PER_EDGE = re.compile(r"relaysgd|splitnn")
 SCALED = re.compile(r"(?P<network>.+):(?P<factor>\d+(\.\d+)?)x")
 
 
@@ -29,7 +31,7 @@ def seconds_to_averaged_model(
         route: one of ROUTES.
         placements: a time is the geometric mean over this many placements, or `workers` if that is less.
             Placement p puts worker k on site (k + p) % workers. For a ring or a chain, the sites are numbered along a
-            short tour of the network.
+            short tour of the network. Nodes have one placement: that of a real job.
 
     Raises:
         Error: if the network is invalid for that many workers.
@@ -38,6 +40,9 @@ def seconds_to_averaged_model(
     with tempfile.TemporaryDirectory() as folder:
         links = Path(folder) / "links.csv"
         links.write_bytes(text.encode(errors="surrogateescape"))
+        arguments = ["--network", links, "--workers", workers, "--mean-route", route]
+        if _has_nodes(text):
+            return _replay([(_trace_for_nodes(run), (), step) for run, step in runs], 1, 1, arguments)[0]
         in_order = tour = tuple(range(workers))
         if _is_uniform(text):
             placements = 1
@@ -47,7 +52,6 @@ def seconds_to_averaged_model(
         for run, step in runs:
             sites = tour if run.config["topology"] in TOUR_TOPOLOGIES else in_order
             requests.append((run.comm_trace, sites, step))
-        arguments = ["--network", links, "--workers", workers, "--mean-route", route]
         return _replay(requests, 1, min(placements, workers), arguments)[0]
 
 
@@ -68,7 +72,7 @@ def name_and_factor(network: str) -> tuple[str, float]:
 
 
 def links_text(network: str, workers: int) -> str:
-    """Returns the network as a CSV in which each worker has a site of its own. Raises Error if it is invalid."""
+    """Returns the network as a CSV with a site for each node, or else each worker. Raises Error if it is invalid."""
     name, factor = name_and_factor(network)
     if factor == 0:
         raise Error(f"the factor of the network {network} must be positive")
@@ -76,6 +80,21 @@ def links_text(network: str, workers: int) -> str:
     if factor == 1:
         return links
     return re.sub(r"(?<=,)([\d.e+]+)B/s", lambda bandwidth: f"{float(bandwidth[1]) / factor}B/s", links)
+
+
+def _has_nodes(links: str) -> bool:
+    return links.partition("\n")[0].endswith(",ranks")
+
+
+def _trace_for_nodes(run: Run) -> str:
+    """Returns the run's trace, with a bar between messages that are no copies of one vector."""
+    if not PER_EDGE.search(run.config["algorithm"]):
+        return run.comm_trace
+
+    def separated(send: re.Match[str]) -> str:
+        return send[1] + " | ".join(re.findall(r"\d+ [^ |]+", send[2]))
+
+    return re.sub(r"(?m)^(send \d+ )(.*)", separated, run.comm_trace)
 
 
 def _is_uniform(links: str) -> bool:
@@ -87,13 +106,16 @@ def _is_uniform(links: str) -> bool:
 def _replay(
     requests: list[tuple[str, tuple[int, ...], int]], networks: int, placements: int, arguments: list
 ) -> list[list[float]]:
-    """Returns [network][(trace, sites, step)] seconds. Requests that differ only in the step share one replay."""
+    """Returns [network][(trace, sites, step)] seconds. Requests that differ only in the step share one replay.
+
+    Without sites, the program places the workers.
+    """
     steps_by_trace = collections.defaultdict(list)
     for trace, sites, step in requests:
         steps_by_trace[trace, sites].append(step)
     text = ""
     for (trace, sites), steps in steps_by_trace.items():
-        rotations = [sites[shift:] + sites[:shift] for shift in range(placements)]
+        rotations = [sites[shift:] + sites[:shift] for shift in range(placements) if sites]
         text += trace
         for numbers in [steps, *rotations]:
             text += " ".join(map(str, numbers)) + "\n"

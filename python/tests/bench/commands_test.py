@@ -135,7 +135,7 @@ def test_the_output_ends_with_a_command_that_uses_the_network_and_an_older_one_i
         file["rows/oversubscribed"][0] = 0
     output = cli("report", "my rows.h5").stdout
     assert older.read_text() == "older"
-    assert re.match(r"from,to,latency,bandwidth\n(.+),\1,", (tmp_path / "my rows.network-2.csv").read_text())
+    assert re.match(r"from,to,latency,bandwidth,ranks\n(.+),\1,", (tmp_path / "my rows.network-2.csv").read_text())
     program, *words = shlex.split(output.rpartition(":\n")[2].replace("\\\n", ""))
     assert program == "skewbench"
     assert "16 workers with 40.0 MB each, on my rows.network-2.csv" in cli(*words).stdout

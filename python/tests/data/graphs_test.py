@@ -144,3 +144,14 @@ def test_topology_passes_on_the_names_of_sites_in_any_encoding(tmp_path, capsysb
     with pytest.raises(SystemExit, match="^0$"):
         topology.command.main(["--network", str(tmp_path / "links.csv"), "--workers", "2", "--links"])
     assert b"Z\xfcrich/1," in capsysbinary.readouterr().out
+
+
+def test_delays_within_a_node_ignore_its_uplink(tmp_path):
+    rows = ["from,to,latency,bandwidth,ranks", "a,a,1s,100B/s", "a,b,2s,10B/s", "a,*,,5B/s,2", "b,*,,,1"]
+    (tmp_path / "nodes.csv").write_text("\n".join(rows))
+    assert by_delay.delays(f"{tmp_path}/nodes.csv", 4, 100).tolist() == [
+        [0, 2, 2, 22],
+        [2, 0, 2, 22],
+        [2, 2, 0, 22],
+        [12, 12, 12, 0],
+    ]

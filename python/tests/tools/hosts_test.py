@@ -16,6 +16,7 @@ from pathlib import Path
 
 import h5py
 
+from skewbench import Error
 from skewbench.bench import comm_results
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch, signals
@@ -303,6 +304,14 @@ print(time.monotonic() - start)
             for name, latency in (("host2", 0.05), ("host3", 0.2)):  # a busy machine can only add to them
                 self.assertGreaterEqual(float(self.python_on_host1(cluster, self.ROUND_TRIP, name)), 2 * latency)
             self.assertEqual(cluster.switch.report()[:2], (4, 0))
+
+    def test_each_host_emulates_a_node(self):
+        path = self.folder / "nodes.csv"
+        path.write_text("from,to,latency,bandwidth,ranks\n*,*,,,4\na,a,0ms,1GB/s\nb,b,0ms,1GB/s\na,b,50ms,1Gbit/s\n")
+        with hosts.Hosts(2, network=str(path)) as cluster:
+            self.assertGreaterEqual(float(self.python_on_host1(cluster, self.ROUND_TRIP, "host2")), 0.1)
+        with self.assertRaisesRegex(Error, "3 hosts need as many nodes"), hosts.Hosts(3, network=str(path)):
+            pass
 
     def test_the_share_of_lost_packets(self):
         with hosts.Hosts(2, network=self.network("a,a,0ms,1Gbit/s"), loss=0.2) as cluster:

@@ -4,11 +4,14 @@ import csv
 import os
 import select
 import subprocess
+from unittest.mock import Mock
 
 import h5py
 
 from skewbench.hdf5_file import read_attributes
 from skewbench.launch import launch
+from skewbench.leaderboard import replay
+from skewbench.results import results_file
 from tests.train.helpers import (
     ALL_REDUCE,
     ENDLESS,
@@ -29,6 +32,9 @@ DELAYED = ("algorithm", "streaming_diloco:every=4,fragments=2"), ("topology", "c
 SHARED_SCALE = *ALL_REDUCE, ("codec", "ternary")
 INT8 = ("codec", "int8")
 EDGE = ("network", "edge")
+NODES = ("network", "gpu_nodes"), ("workers", "16")
+TORUS = ("algorithm", "d_psgd"), ("topology", "torus")
+GROUPS = ("algorithm", "d_psgd:group=4"), ("topology", "ring")
 
 
 def clocks(path):
@@ -86,6 +92,41 @@ class Times(RunTest):
         (self.folder / "pair.csv").write_text("from,to,latency,bandwidth\na,b,1ms,1Gbit/s\n")
         line = small(workers="2", topology="chain", data=str(self.folder))
         self.assertIn("\npair.csv,", launch.output(TRAIN, *line, "--time-on", "pair.csv", env=launch.environment()))
+
+
+class Nodes(RunTest):
+    def test_the_times_are_the_same_on_three_ranks(self):
+        varying = ("algorithm", "gaia"), ("topology", "complete")
+        for method in (TORUS, varying, (("algorithm", "ad_psgd"),)):
+            on_one, on_three = (clocks(self.result(ranks, *method, *NODES)) for ranks in (1, 3))
+            self.assertEqual(on_one.tolist(), on_three.tolist(), method)
+
+    def test_time_on_and_the_leaderboard_give_the_time_of_a_real_run(self):
+        for method in (TORUS, GROUPS, RELAY, (*ALL_REDUCE, INT8)):
+            options = words(SMALL | dict(method) | {"workers": "16"})
+            printed = launch.output(TRAIN, *options, "--time-on", "gpu_nodes", env=launch.environment())
+            rows = list(csv.DictReader(printed.splitlines()))
+            real = clocks(self.result(1, *method, *NODES))[1:].max(axis=1).tolist()
+            self.assertEqual([float(row["virtual_seconds"]) for row in rows], real, method)
+
+            path = self.folder / f"{method[0][1]}.h5"
+            launch.output(TRAIN, *options, "--comm-trace", "--out", str(path), env=launch.environment())
+            run = results_file.read_run(path)
+            without_bars = Mock(config=run.config, comm_trace=run.comm_trace.replace(" |", ""))  # as in version 3.0
+            for traced in (run, without_bars):
+                ends = [(traced, 0), (traced, int(rows[-1]["step"]))]
+                first, last = replay.seconds_to_averaged_model(ends, "gpu_nodes", 16, "best", 4)
+                self.assertAlmostEqual((last - first) / real[-1], 1, places=8, msg=method)
+
+    def test_asynchronous_messages_queue_for_the_uplink_of_their_node(self):
+        links = self.folder / "links.csv"
+        links.write_text("from,to,latency,bandwidth,ranks\n*,*,,,1\na,b,1us,1KB/s\n")
+        method = ("algorithm", "ad_psgd"), ("topology", "complete"), ("workers", "8"), ("network", str(links))
+        with h5py.File(self.result(1, *method)) as file:
+            seconds = file["recorded/virtual_seconds"][-1].max()
+            sent = sum(payload for sender, receiver, payload, _ in file["edge_bytes"][()] if sender < 4 <= receiver)
+        self.assertGreater(sent, 0)
+        self.assertGreaterEqual(seconds, sent / 1000)
 
 
 class Refusals(TrainTest):

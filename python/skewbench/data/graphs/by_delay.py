@@ -22,12 +22,23 @@ def delays(network: str, workers: int, message_bytes: float) -> np.ndarray:
     links = programs.output("topology", "--network", network, "--workers", workers, "--links")
     latency = np.zeros((workers, workers))
     bandwidth = np.full((workers, workers), np.inf)
-    for row in csv.DictReader(links.splitlines()):
-        pairs = _worker_index(row["from"]), _worker_index(row["to"])
+    rows = list(csv.DictReader(links.splitlines()))
+    workers_of = _workers_by_site([row["from"] for row in rows if row["to"] == "*"], workers)
+    within_sites = [row for row in rows if row["from"] == row["to"]]
+    for row in rows:
+        if row["from"] == row["to"] or not row["bandwidth"]:
+            continue
+        pairs = workers_of.get(row["from"], slice(None)), workers_of.get(row["to"], slice(None))  # "*" is all
         bandwidth[pairs] = np.minimum(bandwidth[pairs], float(row["bandwidth"].removesuffix("B/s")))
         if row["latency"]:
             latency[pairs] = float(row["latency"].removesuffix("s"))
     seconds = latency + message_bytes / bandwidth
+    for own in workers_of.values():
+        seconds[own, own] = 0
+    for row in within_sites:  # messages within a node use no uplink
+        own = workers_of[row["from"]]
+        transfer = message_bytes / float(row["bandwidth"].removesuffix("B/s"))
+        seconds[own, own] = float(row["latency"].removesuffix("s")) + transfer
     np.fill_diagonal(seconds, 0)
     return seconds
 
@@ -70,9 +81,10 @@ def ring(order: list[int], directed: bool) -> list[tuple[int, int]]:
     return edges
 
 
-def _worker_index(site: str) -> int | slice:
-    """Returns the index of a site of `topology --links`: "tokyo/3" is worker 3, and "*" all of them."""
-    return slice(None) if site == "*" else int(site.rpartition("/")[2])
+def _workers_by_site(sites: list[str], workers: int) -> dict[str, slice]:
+    """Returns the workers of the sites of `topology --links`. Those of "tokyo/3" start at 3."""
+    firsts = [int(site.rpartition("/")[2]) for site in sites]
+    return {site: slice(first, end) for site, first, end in zip(sites, firsts, [*firsts[1:], workers])}
 
 
 def _symmetrized(seconds: np.ndarray) -> np.ndarray:
