@@ -39,9 +39,9 @@ def findings(result: ComputeResult) -> list[str]:
 
 def _failure_finding(result: ComputeResult) -> str:
     sentences = []
-    phases = [f"{phase} ({details})" for phase, (verdict, details) in result.phases.items() if verdict == "FAILED"]
+    phases = [f"{name} ({status})" for name, (status, _) in result.phases.items() if status != "PASSED"]
     if phases:
-        sentences.append(f"These phases of the GPU test FAILED: {', '.join(phases)}.")
+        sentences.append(f"These phases of the GPU test did not pass: {', '.join(phases)}.")
     failed = list(filter(has_failed, result.rows))
     if failed:
         first = failed[0]

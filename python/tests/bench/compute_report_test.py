@@ -201,6 +201,11 @@ def test_a_data_frame_has_no_time_of_an_invalid_row(save):
     assert frame["t_p50_s"].isna().tolist() == [False, False, True]
 
 
+def test_a_phase_that_ran_out_of_time_is_named_first(save):
+    log = save("tests.txt", "phase: tests      TIMEOUT    12 s  1 unfinished, 3 passed\n")
+    assert answer(log).startswith("These phases of the GPU test did not pass: tests (TIMEOUT).")
+
+
 def test_other_files_get_an_error_that_names_them(save):
     good = save("k.jsonl", as_lines(kernel("host/own", 1)))
     for path, message in (
