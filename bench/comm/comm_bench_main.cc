@@ -261,7 +261,7 @@ std::string record_links(const Job& job, const std::string& stem, const std::str
 
 /// Appends a warning to the network file `name` beside `stem`, if there is one and any row was disturbed.
 void mark_noisy_network(const std::string& stem, const std::string& name, const std::vector<Row>& rows) {
-  const auto noisy = std::ranges::find_if(rows, [](const Row& row) { return row.has_times() && !row.reason.empty(); });
+  const auto noisy = std::ranges::find_if(rows, &Row::is_disturbed);
   if (name.empty() || noisy == rows.end()) return;
   std::ofstream file(std::filesystem::path(stem).replace_filename(name), std::ios::app);
   file << "# These figures are unreliable, because the run was disturbed: " << noisy->reason << ".\n";

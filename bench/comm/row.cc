@@ -93,8 +93,8 @@ std::optional<LinearFit> fit_series(std::span<const Row> series) {
   std::vector<Timing> timings;
   for (const Row& row : series) {
     if (!row.has_times()) continue;
-    if (std::isnan(row.bus_bytes())) return {};
-    timings.push_back({row.bus_bytes(), row.seconds.p50});
+    if (row.is_disturbed() || std::isnan(row.bus_bytes())) return {};
+    timings.push_back({row.bus_bytes(), row.seconds.mean});
   }
   if (timings.size() < 3) return {};
   const auto [smallest, largest] = std::ranges::minmax(timings, {}, &Timing::bytes);

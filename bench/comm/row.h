@@ -58,6 +58,7 @@ struct Row {
   double cpu_share = kNone;  ///< CPU time over wall time while sampling, on the rank where it is lowest
 
   bool has_times() const { return status == Status::passed || status == Status::noisy || status == Status::unverified; }
+  bool is_disturbed() const { return has_times() && !reason.empty(); }  ///< noisy, even if also unverified
   double p99() const;  ///< NaN unless at least 100 single rounds were timed
   /// The bytes that one worker's link carries in a round: 2 (n - 1) / n vectors in an all-reduce, as in nccl-tests,
   /// and otherwise the payload of the busiest worker. NaN if the round counts no bytes, passes only pointers,
@@ -69,8 +70,9 @@ struct Row {
   harness::Columns columns() const;
 };
 
-/// Fits the median times of the rows that have times to their bus_bytes(). Returns nothing for fewer than
-/// three such rows, or if one has no bandwidth. A latency or bandwidth that these sizes do not show is NaN.
+/// Fits the mean times of the rows that have times to their bus_bytes(), so its bandwidth is a busbw().
+/// Returns nothing for fewer than three such rows, or if one is disturbed or has no bandwidth.
+/// A latency or bandwidth that these sizes do not show is NaN.
 std::optional<LinearFit> fit_series(std::span<const Row> series);
 
 // The printed table has 80 columns. Each series of sizes is a block with a heading.

@@ -35,24 +35,41 @@ std::vector<Row> series_of(const std::string& sizes) {
     Row& row = rows.emplace_back();
     row.status = Status::passed;
     row.load = {.payload = bytes, .busiest_worker = bytes, .touched = bytes};
-    row.seconds.p50 = 1e-5 + 1e-9 * static_cast<double>(bytes);
+    row.seconds.mean = 1e-5 + 1e-9 * static_cast<double>(bytes);
   }
   return rows;
 }
 
+LinearFit fit_of(const std::vector<Row>& rows) { return fit_series(rows).value_or(LinearFit{}); }
+
 TEST(LinearFit, IsNotDominatedByTheLargestSize) {
   std::vector<Row> rows = series_of("4:16M:4");
-  EXPECT_NEAR(fit_series(rows)->latency, 1e-5, 5e-8);
-  EXPECT_NEAR(fit_series(rows)->bandwidth, 1e9, 5e6);
-  rows.back().seconds.p50 *= 2;  // plain least squares would halve the bandwidth
-  EXPECT_NEAR(fit_series(rows)->latency, 1e-5, 3e-7);
-  EXPECT_NEAR(fit_series(rows)->bandwidth, 1e9, 1.5e8);
-  EXPECT_NEAR(fit_series(rows)->worst_factor, 1.8, 0.1);
+  EXPECT_NEAR(fit_of(rows).latency, 1e-5, 5e-8);
+  EXPECT_NEAR(fit_of(rows).bandwidth, 1e9, 5e6);
+  rows.back().seconds.mean *= 2;  // plain least squares would halve the bandwidth
+  EXPECT_NEAR(fit_of(rows).latency, 1e-5, 3e-7);
+  EXPECT_NEAR(fit_of(rows).bandwidth, 1e9, 1.5e8);
+  EXPECT_NEAR(fit_of(rows).worst_factor, 1.8, 0.1);
+}
+
+TEST(LinearFit, HasTheBusbwOfTheLargestRows) {
+  std::vector<Row> rows = series_of("4:1G:4");
+  for (Row& row : rows) row.seconds.p50 = row.seconds.mean / 2;
+  EXPECT_NEAR(fit_of(rows).bandwidth / rows.back().busbw(), 1, 0.01);
+}
+
+TEST(LinearFit, IsLeftOutIfARowIsNoisy) {
+  for (const Status status : {Status::noisy, Status::unverified}) {
+    std::vector<Row> rows = series_of("4:1M");
+    rows[3].status = status;
+    rows[3].reason = "more ranks than cores";
+    EXPECT_FALSE(fit_series(rows));
+  }
 }
 
 TEST(LinearFit, ReportsOnlyWhatTheSizesShow) {
-  EXPECT_TRUE(std::isnan(fit_series(series_of("4:64"))->bandwidth));
-  EXPECT_TRUE(std::isnan(fit_series(series_of("1M:16M"))->latency));
+  EXPECT_TRUE(std::isnan(fit_of(series_of("4:64")).bandwidth));
+  EXPECT_TRUE(std::isnan(fit_of(series_of("1M:16M")).latency));
   EXPECT_FALSE(fit_series(series_of("4:8")));
   std::vector<Row> rows = series_of("4:1M");
   rows.back().load.touched = 0;

@@ -84,13 +84,13 @@ class BenchCommTest(FolderTest):
         (again,), _ = self.rows_of(2, f"--case {name}")
         self.assertEqual((again["case"], again["payload_bytes"]), (name, rows[7]["payload_bytes"]))
 
-    def test_a_range_of_sizes_is_fitted_unless_only_pointers_are_passed(self):
+    def test_a_range_of_sizes_is_fitted_unless_it_is_noisy_or_passes_only_pointers(self):
         rows, output = self.rows_of(2, "--sizes 4:1M:64 --transports mpi,shared --operations exchange,overlap")
         self.assertEqual([row["bytes"] for row in rows], 4 * [4, 256, 16384, 2**20])
-        self.assertEqual(
-            [row["case"] for row in rows if "fit_worst_factor" in row], ["ring/n2/r2/host/mpi/exchange/1MiB"]
-        )
-        self.assertEqual(output.count("# fit: latency"), 1)
+        is_quiet = all(row["verdict"] == "PASSED" for row in rows[:4])
+        fitted = ["ring/n2/r2/host/mpi/exchange/1MiB"] if is_quiet else []
+        self.assertEqual([row["case"] for row in rows if "fit_worst_factor" in row], fitted)
+        self.assertEqual(output.count("# fit: latency"), len(fitted))
         self.assertEqual(["hidden_share" in row for row in rows], 8 * [False] + 8 * [True])
         self.assertRegex(output, r"p99 compute +hidden status")
         self.assertRegex(output.partition("transport shared")[2], r"1 MiB +1( +[\d.]+){2}( +-){4} ")
