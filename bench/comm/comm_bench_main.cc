@@ -69,7 +69,26 @@ std::string help_footer() {
   return footer;
 }
 
-/// Throws CLI::ParseError, also for --help, or Error.
+/// Throws CLI::Success for --help and --version, and Error for what CLI11 rejects.
+void parse_words(CLI::App& app, int argc, char** argv) {
+  app.allow_extras();
+  try {
+    app.parse(argc, argv);
+  } catch (const CLI::Success&) {
+    throw;
+  } catch (const CLI::ParseError& error) {
+    fail("{}", error.what());
+  }
+  if (app.remaining_size() == 0) return;
+  const std::string extra = app.remaining().front(), name = extra.substr(0, extra.find('='));
+  REQUIRE(extra.starts_with('-'), "'{}' is not an option; options start with --", extra);
+  std::vector<std::string> known;
+  for (const CLI::Option* option : app.get_options())
+    known.push_back("--" + option->get_lnames().front());
+  fail("unknown option '{}'{} See --help", name, hint_at_nearest(name, known));
+}
+
+/// Throws CLI::Success for --help and --version, or Error.
 void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
   Selection& selection = line.selection;
   std::vector<std::string> sizes, cases;
@@ -110,7 +129,7 @@ void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
       ->check(CLI::NonNegativeNumber)
       ->capture_default_str();
   app.footer(help_footer());
-  app.parse(argc, argv);
+  parse_words(app, argc, argv);
 
   for (const char* name :
        {"--operations", "--topologies", "--sizes", "--transports", "--workers", "--ranks", "--memory"})
@@ -358,8 +377,8 @@ int main(int argc, char** argv) {
     try {
       if (parse_error) std::rethrow_exception(parse_error);
       return bench_comm::run(line, all, fmt::format("{}", fmt::join(argv, argv + argc, " ")), has_started) ? 0 : 1;
-    } catch (const CLI::ParseError& error) {
-      return all.rank() == 0 ? app.exit(error) : error.get_exit_code();
+    } catch (const CLI::Success& request) {
+      return all.rank() == 0 ? app.exit(request) : 0;
     } catch (const std::exception& error) {
       if (!has_started) {
         if (all.rank() == 0) fmt::print(stderr, "comm_bench: {}\n", error.what());
@@ -368,8 +387,8 @@ int main(int argc, char** argv) {
       fmt::print(stderr, "comm_bench: rank {}: {}\n", all.rank(), error.what());
       exchange::abort_all_ranks();
     }
-  } catch (const CLI::ParseError& error) {
-    return app.exit(error);
+  } catch (const CLI::Success& request) {
+    return app.exit(request);
   } catch (const std::exception& error) {
     if (*error.what()) fmt::print(stderr, "comm_bench: {}\n", error.what());
   }

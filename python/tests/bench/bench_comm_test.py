@@ -132,6 +132,8 @@ class BenchCommTest(FolderTest):
         self.rejected("does not connect all of 4 workers", "--topologies", f"file:{edges}", "--workers", "4")
         self.rejected("needs a tree", "--case", "ring/n4/r2/host/auto/relay_sum/4B")
         self.rejected("would keep -0.2 of its own vector", "--topologies", "ring@edge:0.6")
+        self.rejected("unknown option '--quik'; did you mean '--quick'", "--quik")
+        self.rejected("--iterations: Value 0 not in range", "--iterations", "0")
         self.rejected("multiple of 4 B, not 6B", "--sizes", "6B")
         self.rejected("MIN <= MAX and FACTOR >= 2, not 1M:4", "--sizes", "1M:4")
         self.rejected("transport nccl needs vectors on a CUDA device", "--transports", "nccl")
