@@ -10,6 +10,7 @@
 
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
+#include "bench/comm/sampler.h"
 #include "bench/harness/environment.h"
 #include "comm/exchange/reordering.h"
 #include "kernels/device/ipc.h"
@@ -29,12 +30,6 @@ double thread_cpu_seconds() {
   timespec time{};
   clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
   return static_cast<double>(time.tv_sec) + 1e-9 * static_cast<double>(time.tv_nsec);
-}
-
-template <class T>
-void reduce(std::vector<T>& values, MPI_Datatype type, MPI_Op operation, const exchange::Communicator& communicator) {
-  MPI_CALL(MPI_Allreduce(MPI_IN_PLACE, values.data(), static_cast<int>(values.size()), type, operation,
-                         communicator.handle()));
 }
 
 /// Collective. Takes each sample from the rank on which it took longest.
@@ -101,61 +96,6 @@ std::optional<int64_t> busiest_host_bytes(const CaseFixture& fixture, const std:
   if (most == 0) return {};  // every operation crosses between hosts, so this one has not counted its messages
   return most / rounds;
 }
-
-/// Takes timing samples. The graphs of a topology carry different loads, so a sample covers whole periods.
-class Sampler {
- public:
-  Sampler(CaseFixture& fixture, Operation& operation)
-      : fixture_(fixture), operation_(operation), communicator_(fixture.communicator) {}
-
-  /// Fills every slot with the inputs of its next round.
-  void fill() {
-    MPI_CALL(MPI_Barrier(communicator_.handle()));  // checks may read the vectors of other ranks in place
-    for (int slot = 0; slot < fixture_.slots; ++slot) {
-      for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
-        fixture_.memory().upload(fixture_.sources(slot)(i), fixture_.input(i, rounds_ + slot), fixture_.config.bytes);
-      operation_.prepare(rounds_ + slot, slot);
-    }
-    fixture_.memory().wait();
-  }
-
-  /// Collective. Takes a sample, and returns the mean seconds per round on the slowest rank.
-  double sample() {
-    std::vector<double> seconds;  // [batch]
-    for (int done = 0; done < rounds_per_sample(); done += fixture_.slots) seconds.push_back(time_batch());
-    reduce(seconds, MPI_DOUBLE, MPI_MAX, communicator_);
-    return std::accumulate(seconds.begin(), seconds.end(), 0.0) / rounds_per_sample();
-  }
-
-  int rounds_per_sample() const { return std::lcm(fixture_.slots, fixture_.topology.named().period); }
-  int64_t rounds() const { return rounds_; }
-  const std::string& mismatch() const { return mismatch_; }
-
- private:
-  /// Fills the inputs, synchronises the ranks, runs one round per slot and verifies the results.
-  /// Returns the seconds of those rounds on this rank.
-  double time_batch() {
-    fill();
-    MPI_CALL(MPI_Barrier(communicator_.handle()));
-    const double start = MPI_Wtime();
-    exchange::activity.step = rounds_;
-    for (int slot = 0; slot < fixture_.slots; ++slot) operation_.run(rounds_ + slot, slot);
-    fixture_.memory().wait();
-    const double seconds = MPI_Wtime() - start;
-    for (int slot = 0; slot < fixture_.slots; ++slot) {
-      const std::string found = operation_.check(rounds_ + slot, slot);
-      if (mismatch_.empty()) mismatch_ = found;
-    }
-    rounds_ += fixture_.slots;
-    return seconds;
-  }
-
-  CaseFixture& fixture_;
-  Operation& operation_;
-  const exchange::Communicator& communicator_;
-  int64_t rounds_ = 0;
-  std::string mismatch_;
-};
 
 /// Measures the time for the bytes that a round must touch: a copy that reads and writes as many,
 /// or a bare transfer of those that cross between hosts, by all of their senders at once.
