@@ -64,7 +64,7 @@ class AlltoallvOperation : public Operation {
   void prepare(int64_t round, int slot) override {
     NeighbourAlltoallv& call = *calls_[static_cast<std::size_t>(slot)];
     for (std::size_t k = 0; k < call.outgoing().size(); ++k)
-      std::copy_n(fixture_.input(call.outgoing()[k].from, round), fixture_.count, call.message(k));
+      fixture_.write_input(call.outgoing()[k].from, round, Memory(), call.message(k));
   }
   void run(int64_t, int slot) override { calls_[static_cast<std::size_t>(slot)]->round(); }
   std::string check(int64_t round, int slot) override {
@@ -73,7 +73,7 @@ class AlltoallvOperation : public Operation {
     for (const auto& [from, to] : fixture_.topology.graph(0).edges()) {
       if (fixture_.placement.hosts(from) || !fixture_.placement.hosts(to)) continue;
       const std::string mismatch =
-          fixture_.compare(call.received(from, to), fixture_.input(from, round), fixture_.count);
+          fixture_.compare(call.received(from, to), fixture_.input(from, round), fixture_.period());
       if (!mismatch.empty()) return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, mismatch);
     }
     return "";

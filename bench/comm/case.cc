@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/host_memory.h"
 #include "base/names.h"
+#include "bench/comm/codec_check.h"
 #include "bench/comm/limits.h"
 #include "bench/comm/operation.h"
 #include "comm/exchange/placement.h"
@@ -58,9 +59,13 @@ GroupedOperation split_group(const std::string& operation) {
 /// A lower bound on the number of vectors that this rank keeps in host memory.
 int64_t min_host_vectors(const Case& config, const exchange::Placement& placement, const topology::Graph& graph) {
   const OperationEntry& entry = find_operation(config.operation);
-  int64_t vectors = 1 + (config.has_codec() ? 2 * config.workers : 0);  // the input sequence; a codec's reference
-  if (config.on_device()) return vectors;
-  vectors += entry.vectors_per_worker * placement.local();
+  const bool is_compressed = config.has_codec() && !config.codec().is_low_precision();
+  const int residuals = is_compressed && config.codec().has_feedback() ? placement.local() : 0;
+  int64_t vectors = is_compressed ? 2 + residuals : 0;  // CompressedCheck
+  if (config.on_device()) return vectors + 1;           // a downloaded result
+  vectors += entry.vectors_per_worker * placement.local() + residuals;
+  if (config.has_codec() && !is_compressed && entry.vectors_per_edge == 0)
+    vectors += 2 * placement.local();  // estimates and corrections, or the messages and result of an all-reduce
   if (entry.graphs == Graphs::complete) return vectors;  // it receives slices
 
   const bool packs_all_edges = config.is_baseline() && entry.baseline.edges == NeighbourAlltoallv::Edges::all;
@@ -173,8 +178,9 @@ std::string exceeded_limit(const Case& config, const exchange::Communicator& com
   const exchange::Placement placement(config.workers, communicator.size(), communicator.rank());
   const topology::Graph graph = config.make_topology().graph(0);
   const exchange::Communicator& host = communicator.host();
-  const double own =
-      static_cast<double>(min_host_vectors(config, placement, graph)) * static_cast<double>(config.bytes);
+  const int64_t vectors =
+      std::max(min_host_vectors(config, placement, graph), config.has_codec() ? kCodecCheckVectors : 0);
+  const double own = static_cast<double>(vectors) * static_cast<double>(config.bytes);
   double needed = 0;
   MPI_CALL(MPI_Allreduce(&own, &needed, 1, MPI_DOUBLE, MPI_SUM, host.handle()));
   try {

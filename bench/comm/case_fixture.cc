@@ -27,13 +27,13 @@ Layout single_tensor_layout(int64_t count) {
   return layout;
 }
 
-std::string first_difference(std::span<const float> got, std::span<const float> want) {
+std::string first_difference(std::span<const float> got, std::span<const float> want, int64_t begin) {
   for (std::size_t k = 0; k < got.size(); k += want.size()) {
     const std::size_t length = std::min(want.size(), got.size() - k);
     if (std::memcmp(&got[k], want.data(), 4 * length) == 0) continue;
     for (std::size_t e = 0; e < length; ++e)
       if (std::memcmp(&got[k + e], &want[e], 4) != 0)
-        return fmt::format("element {} is {} instead of {}", k + e, got[k + e], want[e]);
+        return fmt::format("element {} is {} instead of {}", begin + k + e, got[k + e], want[e]);
   }
   return "";
 }
@@ -44,8 +44,7 @@ CaseFixture::CaseFixture(const Case& given, const exchange::Communicator& ranks,
       all_reduce_bytes(static_cast<std::size_t>(ranks.size())), stride_(round_up(count, kFloatsPerCacheLine)),
       sources_(state.memory(), slots * placement.local() * stride_),
       results_(state.memory(), slots * placement.local() * stride_) {
-  sequence_.reserve(static_cast<std::size_t>(stride_ + kPeriod));
-  for (int64_t k = 0; k < stride_ + kPeriod; ++k)
+  for (int64_t k = 0; k < std::min(count, kReadable) + kPeriod; ++k)
     sequence_.push_back(static_cast<float>(k * 389 % kPeriod - kPeriod / 2));
 }
 
@@ -54,9 +53,14 @@ exchange::VectorOf<float> CaseFixture::vectors_in(Buffer<float>& buffer, int slo
   return [first, stride = stride_](int worker) { return first + worker * stride; };
 }
 
-std::vector<std::vector<float>> CaseFixture::inputs(int64_t round, int64_t length) const {
+void CaseFixture::write_input(int worker, int64_t round, Memory location, float* vector) const {
+  for (int64_t begin = 0; begin < count; begin += kReadable)
+    location.upload(vector + begin, input(worker, round), 4 * std::min(kReadable, count - begin));
+}
+
+std::vector<std::vector<float>> CaseFixture::inputs(int64_t round, int64_t length, int64_t begin) const {
   std::vector<std::vector<float>> all;
-  for (int i = 0; i < config.workers; ++i) all.emplace_back(input(i, round), input(i, round) + length);
+  for (int i = 0; i < config.workers; ++i) all.emplace_back(input(i, round, begin), input(i, round, begin) + length);
   return all;
 }
 
@@ -81,12 +85,14 @@ void CaseFixture::count_message(int from, int to) {
 
 std::string CaseFixture::compare(const float* got, const float* want, int64_t period) const {
   std::vector<float> copy;
-  if (memory().on_device()) {
-    copy.resize(static_cast<std::size_t>(count));
-    memory().download(copy.data(), got, 4 * count);
-    got = copy.data();
-  }
-  return first_difference({got, static_cast<std::size_t>(count)}, {want, static_cast<std::size_t>(period)});
+  return first_difference(on_host(got, copy), {want, static_cast<std::size_t>(period)});
+}
+
+std::span<const float> CaseFixture::on_host(const float* vector, std::vector<float>& copy) const {
+  if (!memory().on_device()) return {vector, static_cast<std::size_t>(count)};
+  copy.resize(static_cast<std::size_t>(count));
+  memory().download(copy.data(), vector, 4 * count);
+  return copy;
 }
 
 }  // namespace skewbench::bench_comm

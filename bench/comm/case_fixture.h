@@ -26,7 +26,8 @@ inline constexpr uint64_t kSeed = 1;  ///< of the codecs
 Layout single_tensor_layout(int64_t count);
 
 /// Describes the first element of `got` whose bits differ from `want`, which repeats. Empty if there is none.
-std::string first_difference(std::span<const float> got, std::span<const float> want);
+/// `begin` is the position of `got` in its vector.
+std::string first_difference(std::span<const float> got, std::span<const float> want, int64_t begin = 0);
 
 class CaseFixture : public exchange::WorkerGroup {
  public:
@@ -43,9 +44,15 @@ class CaseFixture : public exchange::WorkerGroup {
   exchange::VectorOf<float> sources(int slot) { return vectors_in(sources_, slot); }
   exchange::VectorOf<float> results(int slot) { return vectors_in(results_, slot); }
 
-  const float* input(int worker, int64_t round) const { return sequence_.data() + (worker + 509 * round) % kPeriod; }
-  /// The first `length` elements of all workers' inputs.
-  std::vector<std::vector<float>> inputs(int64_t round, int64_t length) const;
+  static constexpr int64_t kPeriod = 1021;
+  /// A worker's input from element `begin` on. Up to 256 periods are readable, but no more than a vector.
+  const float* input(int worker, int64_t round, int64_t begin = 0) const {
+    return sequence_.data() + (worker + 509 * round + begin) % kPeriod;
+  }
+  /// Writes a worker's whole input to a vector in `location`.
+  void write_input(int worker, int64_t round, Memory location, float* vector) const;
+  /// `length` elements of all workers' inputs.
+  std::vector<std::vector<float>> inputs(int64_t round, int64_t length, int64_t begin = 0) const;
   /// The period of the inputs over all lanes, at most the vector's length.
   int64_t period() const { return std::min<int64_t>(count, kPeriod * topology.lanes); }
 
@@ -68,8 +75,11 @@ class CaseFixture : public exchange::WorkerGroup {
   /// Describes the first difference, if there is one.
   std::string compare(const float* got, const float* want, int64_t period) const;
 
+  /// Returns a vector of memory() as the host can read it. That of a device is downloaded to `copy`.
+  std::span<const float> on_host(const float* vector, std::vector<float>& copy) const;
+
  private:
-  static constexpr int64_t kPeriod = 1021;
+  static constexpr int64_t kReadable = 256 * kPeriod;
   exchange::VectorOf<float> vectors_in(Buffer<float>& buffer, int slot);
 
   int64_t stride_;  // elements from one vector to the next

@@ -138,7 +138,8 @@ CodecReference find_codec_reference(const codec::Choice& choice) {
 
 /// Two workers encode in different rounds, so that shared scales and random numbers are checked too.
 CodecCheck check_codec(const codec::Choice& choice, int64_t count, CodecReference reference) {
-  const std::vector<Floats> all = {normal_vector(0, count), normal_vector(1, count)};
+  std::vector<Floats> all;
+  for (const int worker : {0, 1}) all.push_back(normal_vector(worker, count));
   codec::Codec<float> codec(choice, single_tensor_layout(count), count, Memory(), kSeed);
   double squared_error = 0, squared_norm = 0;
   std::string mismatch;

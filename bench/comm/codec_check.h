@@ -30,6 +30,8 @@ struct CodecCheck {
   std::string mismatch;  ///< the first difference from the reference, if there is one
 };
 
+inline constexpr int64_t kCodecCheckVectors = 4;  ///< the fewest that check_codec() holds at a time
+
 /// Encodes and decodes vectors of `count` elements on the host. `reference` may be null. Does not communicate.
 CodecCheck check_codec(const codec::Choice& choice, int64_t count, CodecReference reference);
 

@@ -301,18 +301,23 @@ void judge(Row& row, const std::string& mismatch, bool has_references, const exc
 }
 
 /// Collective. Fills in the row's measurements and its status.
-void time_and_verify(Row& row, CaseFixture& fixture, const std::vector<std::string>& hosts, Budget budget,
-                     const Implementations& implementations) {
-  std::string mismatch = time_operation(row, fixture, *implementations.operation(fixture), hosts, budget);
+void time_and_verify(Row& row, const exchange::Communicator& communicator, const std::vector<std::string>& hosts,
+                     Memory memory, Budget budget, const Implementations& implementations) {
+  std::string mismatch;
+  {  // frees the vectors before check_codec() takes its own
+    CaseFixture fixture(row.config, communicator, memory, /*may_batch=*/budget.iterations == 0);
+    row.graph = graph_checksum(fixture.topology);
+    mismatch = time_operation(row, fixture, *implementations.operation(fixture), hosts, budget);
+  }
   bool has_references = true;
   if (row.config.has_codec()) {
     const CodecReference reference = implementations.codec_reference(row.config.codec());
-    const CodecCheck check = check_codec(row.config.codec(), fixture.count, reference);
+    const CodecCheck check = check_codec(row.config.codec(), row.config.count(), reference);
     row.codec_error = check.error;
     has_references = reference != nullptr;
     if (!check.mismatch.empty()) mismatch = check.mismatch;
   }
-  judge(row, mismatch, has_references, fixture.communicator);
+  judge(row, mismatch, has_references, communicator);
 }
 
 /// Only a rank that has failed calls this, on a communicator that is used for nothing else.
@@ -342,9 +347,7 @@ Row measure_in_order(const Case& config, const exchange::Communicator& communica
   }
   const exchange::Communicator failures(communicator.handle());
   try {
-    CaseFixture fixture(config, communicator, memory, /*may_batch=*/budget.iterations == 0);
-    row.graph = graph_checksum(fixture.topology);
-    time_and_verify(row, fixture, hosts, budget, implementations);
+    time_and_verify(row, communicator, hosts, memory, budget, implementations);
   } catch (const std::exception& error) {
     const bool lacks_memory = dynamic_cast<const std::bad_alloc*>(&error) != nullptr;
     row.status = lacks_memory ? Status::skipped : Status::failed;

@@ -3,6 +3,7 @@
 #include <deque>
 
 #include "base/error.h"
+#include "bench/comm/round_check.h"
 #include "comm/all_reduce/all_reduce.h"
 #include "comm/all_reduce/encoded_all_reduce.h"
 #include "comm/codec/codec.h"
@@ -177,7 +178,7 @@ class ExchangeOperation : public Operation {
         const std::string mismatch =
             got.count != fixture_.count
                 ? fmt::format("{} elements", got.count)
-                : fixture_.compare(got.as<float>(), fixture_.input(from, round), fixture_.count);
+                : fixture_.compare(got.as<float>(), fixture_.input(from, round), fixture_.period());
         if (!mismatch.empty())
           return fmt::format("round {}, from worker {} to worker {}: {}", round, from, to, mismatch);
       }
@@ -202,13 +203,22 @@ class ExchangeOperation : public Operation {
   std::vector<int> channels_;  // [slot]
 };
 
-/// Base class for bf16, int8 and int4. Elements share scales, so the period is the whole vector.
+low_precision::Encoding encoding_of(const Case& config, int64_t count) {
+  return {config.codec().number_type(), count, count};
+}
+
+/// Base class for gossip and RelaySum in bf16, int8 and int4. Their reference gets a share of the elements.
 class EncodedOperation : public PeriodicOperation {
+ public:
+  std::string check(int64_t round, int slot) override {
+    return blocks_.compare(round, reference(round, blocks_.inputs(round)), fixture_.results(slot));
+  }
+
  protected:
   explicit EncodedOperation(CaseFixture& fixture)
-      : PeriodicOperation(fixture), encoding_(fixture.config.codec().number_type(), fixture.count, fixture.count) {}
-  int64_t period() const override { return fixture_.count; }
-  const low_precision::Encoding encoding_;
+      : PeriodicOperation(fixture), blocks_(fixture), share_encoding_(encoding_of(fixture.config, blocks_.length())) {}
+  const BlockCheck blocks_;
+  const low_precision::Encoding share_encoding_;
 };
 
 /// As in D-PSGD, it sends differences unless the graph changes.
@@ -217,11 +227,11 @@ class EncodedGossipOperation : public EncodedOperation {
   explicit EncodedGossipOperation(CaseFixture& fixture)
       : EncodedOperation(fixture), gossip_(fixture.exchange, fixture.count) {
     if (fixture.topology.named().period > 1) {
-      gossip_.encode_as(encoding_);
+      gossip_.encode_as(encoding_of(fixture.config, fixture.count));
       return;
     }
-    gossip_.encode_differences_as(encoding_, /*initial=*/nullptr);
-    differences_.emplace(fixture.topology.named(), encoding_);
+    gossip_.encode_differences_as(encoding_of(fixture.config, fixture.count), /*initial=*/nullptr);
+    differences_.emplace(fixture.topology.named(), share_encoding_);
   }
   void run(int64_t round, int slot) override { gossip_.run(round, {{fixture_.sources(slot), fixture_.results(slot)}}); }
   /// The estimate and correction of a worker, or of a group, are read and written.
@@ -234,7 +244,7 @@ class EncodedGossipOperation : public EncodedOperation {
   Vectors reference(int64_t round, const Vectors& x) override {
     return gossip::group_gossip_ref<float>(fixture_.topology.group_size, x, [&](const Vectors& means) {
       if (differences_) return differences_->step(means);
-      return gossip::encoded_gossip_ref<float>(fixture_.topology.named(), round, encoding_, means);
+      return gossip::encoded_gossip_ref<float>(fixture_.topology.named(), round, share_encoding_, means);
     });
   }
   gossip::Gossip<float> gossip_;
@@ -246,7 +256,7 @@ class EncodedRelaySumOperation : public EncodedOperation {
   explicit EncodedRelaySumOperation(CaseFixture& fixture)
       : EncodedOperation(fixture), layout_(single_tensor_layout(fixture.count)),
         relay_(fixture.exchange, fixture.config.codec(), layout_, fixture.count, kSeed),
-        reference_(fixture.topology, encoding_) {}
+        reference_(fixture.topology, share_encoding_) {}
   void run(int64_t, int slot) override {
     relay_.begin(fixture_.sources(slot));
     relay_.end(fixture_.results(slot), nullptr);
@@ -271,14 +281,14 @@ class EncodedRelaySumOperation : public EncodedOperation {
   relaysum::EncodedRelaySumReference<float> reference_;
 };
 
-class EncodedAllReduceOperation : public EncodedOperation {
+class EncodedAllReduceOperation : public Operation {
  public:
   explicit EncodedAllReduceOperation(CaseFixture& fixture)
-      : EncodedOperation(fixture), transport_(fixture),
+      : fixture_(fixture), transport_(fixture),
         weights_(static_cast<std::size_t>(fixture.config.workers), 1.0 / fixture.config.workers),
         sums_(static_cast<std::size_t>(fixture.slots)) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, encoding_, group_size_);
+      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, encoding_of(fixture.config, fixture.count), fixture.config.codec().group_size());
   }
   void run(int64_t, int slot) override {
     const auto at = static_cast<std::size_t>(slot);
@@ -286,31 +296,25 @@ class EncodedAllReduceOperation : public EncodedOperation {
   }
   int64_t touched_bytes() const override { return fixture_.local_bytes() + fixture_.config.bytes; }
 
- private:
-  Vectors reference(int64_t, const Vectors& x) override {
-    return Vectors(x.size(), all_reduce::encoded_all_reduce_ref<float>(encoding_, weights_, x, group_size_));
+  std::string check(int64_t round, int slot) override {
+    return check_rounded_sum(fixture_, round, weights_, sums_[static_cast<std::size_t>(slot)]);
   }
-  const float* result(int, int slot) override { return sums_[static_cast<std::size_t>(slot)]; }
+
+ private:
+  CaseFixture& fixture_;
   CountingTransport transport_;
   std::vector<double> weights_;
   std::vector<const float*> sums_;
-  const int64_t group_size_ = fixture_.config.codec().group_size();
   std::deque<all_reduce::EncodedAllReduce<float>> reduces_;  // [slot]
 };
 
-/// Codecs are not elementwise, so the period is the whole vector. Every rank computes the reference for all workers.
-/// It calls the codec on the host, which check_codec() verifies.
-class CodecOperation : public PeriodicOperation {
+/// Gossip with a codec other than bf16, int8 and int4.
+class CodecOperation : public Operation {
  public:
   explicit CodecOperation(CaseFixture& fixture) : CodecOperation(fixture, fixture.config.codec()) {}
   CodecOperation(CaseFixture& fixture, const codec::Choice& choice)
-      : PeriodicOperation(fixture), layout_(single_tensor_layout(fixture.count)),
-        compressed_(fixture.exchange, choice, choice.has_feedback(), layout_, fixture.count, kSeed),
-        codec_(choice, layout_, fixture.count, Memory(), kSeed) {
-    if (choice.has_feedback())
-      residual_.assign(static_cast<std::size_t>(fixture.config.workers),
-                       std::vector<float>(static_cast<std::size_t>(fixture.count)));
-  }
+      : fixture_(fixture), layout_(single_tensor_layout(fixture.count)),
+        compressed_(fixture.exchange, choice, choice.has_feedback(), layout_, fixture.count, kSeed), check_(fixture) {}
   void prepare(int64_t, int slot) override {
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
       fixture_.memory().zero(fixture_.results(slot)(i), fixture_.config.bytes);
@@ -319,27 +323,19 @@ class CodecOperation : public PeriodicOperation {
     compressed_.run(round, fixture_.sources(slot));
     compressed_.add({{fixture_.topology.mixing(round), fixture_.results(slot)}});
   }
+  std::string check(int64_t round, int slot) override { return check_.compare(round, fixture_.results(slot)); }
   /// The source is read. The result, the message and the residual of error feedback are read and written.
   int64_t touched_bytes() const override {
-    const int64_t messages = fixture_.placement.local() * 4 * codec_.words();
-    const int64_t residuals = residual_.empty() ? 0 : fixture_.local_bytes();
+    const int64_t messages = fixture_.placement.local() * check_.message_bytes();
+    const int64_t residuals = fixture_.config.codec().has_feedback() ? fixture_.local_bytes() : 0;
     return fixture_.local_bytes() + 2 * (fixture_.local_bytes() + messages + residuals);
   }
 
- protected:
-  int64_t period() const override { return fixture_.count; }
-  Vectors reference(int64_t round, const Vectors& x) override {
-    Vectors want(static_cast<std::size_t>(fixture_.config.workers),
-                 std::vector<float>(static_cast<std::size_t>(fixture_.count)));
-    compressed::compressed_ref<float>(codec_, round, fixture_.topology.mixing(round), x, residual_, want);
-    return want;
-  }
-
  private:
+  CaseFixture& fixture_;
   Layout layout_;
   compressed::Compressed<float> compressed_;
-  codec::Codec<float> codec_;
-  Vectors residual_;  // [worker]
+  CompressedCheck check_;
 };
 
 }  // namespace

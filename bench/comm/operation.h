@@ -20,7 +20,7 @@ class Operation {
   /// Collective. Runs one round on the vectors of a slot.
   virtual void run(int64_t round, int slot) = 0;
   /// Describes the first bitwise difference from the reference, or returns an empty string.
-  /// Called for every round, in order.
+  /// Collective, and called for every round, in order.
   virtual std::string check(int64_t round, int slot) = 0;
   /// The bytes that a round must read plus those that it must write on this rank, each counted once.
   /// 0 if it only passes pointers.
@@ -34,10 +34,10 @@ class PeriodicOperation : public Operation {
  public:
   explicit PeriodicOperation(CaseFixture& fixture) : fixture_(fixture) {}
   std::string check(int64_t round, int slot) override {
-    const Vectors want = reference(round, fixture_.inputs(round, period()));
+    const Vectors want = reference(round, fixture_.inputs(round, fixture_.period()));
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i) {
       const std::string mismatch =
-          fixture_.compare(result(i, slot), want[static_cast<std::size_t>(i)].data(), period());
+          fixture_.compare(result(i, slot), want[static_cast<std::size_t>(i)].data(), fixture_.period());
       if (!mismatch.empty()) return fmt::format("round {}, worker {}: {}", round, i, mismatch);
     }
     return "";
@@ -47,7 +47,6 @@ class PeriodicOperation : public Operation {
  protected:
   virtual Vectors reference(int64_t round, const Vectors& x) = 0;  ///< all workers' results
   virtual const float* result(int worker, int slot) { return fixture_.results(slot)(worker); }
-  virtual int64_t period() const { return fixture_.period(); }
   CaseFixture& fixture_;
 };
 

@@ -55,6 +55,7 @@ TEST(Operations, MatchTheirReferencesInLowPrecision) {
   }
   expect_passed(row_of("complete", "auto", "all_reduce:int8:group=5", kBytes));
   expect_passed(row_of("exponential_one_peer", "auto", "gossip:int8", kBytes));
+  if (all().size() == 3) expect_passed(row_of("double_binary_trees", "auto", "gossip:int8", int64_t{4} * 513));
   for (const char* operation : {"gossip:int4", "relay_sum:int4"})
     expect_passed(row_of("chain", "auto", operation, kBytes));
 }

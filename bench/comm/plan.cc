@@ -18,7 +18,7 @@ const Sizes kCodecSizes = {4 << 10, 64 << 10, 1 << 20};
 const Sizes kQuickSizes = {4 << 10, 1 << 20};
 constexpr int64_t kMaxDefaultBytesPerRank = 64 << 20;  // in one vector of each of its workers
 constexpr int kMaxRows = 10'000;
-constexpr int kMaxDefaultCodecRanks = 32;  // each rank computes the reference for all workers
+constexpr int kMaxDefaultCodecRanks = 32;  // keeps the default run short
 
 /// An operation on a topology, with the defaults of its other axes.
 struct Block {

@@ -6,7 +6,7 @@ void Sampler::fill() {
   MPI_CALL(MPI_Barrier(communicator_.handle()));  // checks may read the vectors of other ranks in place
   for (int slot = 0; slot < fixture_.slots; ++slot) {
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
-      fixture_.memory().upload(fixture_.sources(slot)(i), fixture_.input(i, rounds_ + slot), fixture_.config.bytes);
+      fixture_.write_input(i, rounds_ + slot, fixture_.memory(), fixture_.sources(slot)(i));
     operation_.prepare(rounds_ + slot, slot);
   }
   fixture_.memory().wait();

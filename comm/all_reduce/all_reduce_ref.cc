@@ -20,6 +20,12 @@ template <class T>
 std::vector<T> encoded_all_reduce_ref(const low_precision::Encoding& encoding, const std::vector<double>& weight,
                                       std::vector<std::vector<T>> x, int64_t group_size) {
   const low_precision::Encoding sliced = with_slices(encoding, static_cast<int>(x.size()));
+  return rounded_sum_ref(sliced, weight, std::move(x), group_size);
+}
+
+template <class T>
+std::vector<T> rounded_sum_ref(const low_precision::Encoding& sliced, const std::vector<double>& weight,
+                               std::vector<std::vector<T>> x, int64_t group_size) {
   const bool has_groups = group_size > 1 && x.size() > 1;
   if (has_groups) {
     std::vector<std::vector<T>> sums;
@@ -38,6 +44,8 @@ std::vector<T> encoded_all_reduce_ref(const low_precision::Encoding& encoding, c
 
 template std::vector<float> encoded_all_reduce_ref(const low_precision::Encoding&, const std::vector<double>&,
                                                    std::vector<std::vector<float>>, int64_t);
+template std::vector<float> rounded_sum_ref(const low_precision::Encoding&, const std::vector<double>&,
+                                            std::vector<std::vector<float>>, int64_t);
 template std::vector<float> all_reduce_ref(const std::vector<double>&, const std::vector<std::vector<float>>&);
 template std::vector<double> all_reduce_ref(const std::vector<double>&, const std::vector<std::vector<double>>&);
 

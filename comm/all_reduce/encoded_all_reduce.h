@@ -83,5 +83,9 @@ class EncodedAllReduce {
 template <class T>
 std::vector<T> encoded_all_reduce_ref(const low_precision::Encoding& encoding, const std::vector<double>& weight,
                                       std::vector<std::vector<T>> x, int64_t group_size = 1);
+/// The same for vectors that are already cut into the slices of `sliced`, or for one block of them.
+template <class T>
+std::vector<T> rounded_sum_ref(const low_precision::Encoding& sliced, const std::vector<double>& weight,
+                               std::vector<std::vector<T>> x, int64_t group_size);
 
 }  // namespace skewbench::all_reduce
