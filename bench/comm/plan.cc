@@ -1,6 +1,7 @@
 #include "bench/comm/plan.h"
 
 #include <algorithm>
+#include <set>
 
 #include "base/error.h"
 #include "base/integers.h"
@@ -27,6 +28,8 @@ struct Block {
   Sizes sizes;
   bool compares_codecs = false;  ///< a codec of the default run, or its float32 counterpart
   bool groups_by_host = false;   ///< an encoded all-reduce whose groups are the workers of a host
+
+  bool is_all_reduce() const { return find_operation(operation).graphs == Graphs::complete; }
 };
 
 template <class T>
@@ -106,15 +109,17 @@ Names default_transports(const Block& block, const std::string& memory) {
   return {"mpi", "nccl"};
 }
 
-/// Returns one worker per rank, unless the operation or the graph needs another number. A torus needs at least 3 x 3.
-/// With groups, the operation and the graph count those.
-int default_workers(Case config) {
+/// Returns one worker per rank, unless `min_workers` or the graph needs another number. A torus needs at least 3 x 3.
+/// With groups, both count those.
+int default_workers(const Block& block, int ranks, int min_workers) {
+  if (block.compares_codecs) ranks = std::min(ranks, kMaxDefaultCodecRanks);
+  Case config{.topology = block.topology, .ranks = ranks, .operation = block.operation};
   const int group = config.group_size();
   if (const std::optional<int> fixed = topology::fixed_size(config.graph_name()))
     return static_cast<int>(std::min<int64_t>(int64_t{*fixed} * group, topology::kMaxWorkers + 1));
   constexpr int kMaxExtraNodes = 16;
   const int fewest =
-      group * std::max(static_cast<int>(ceil_div(config.ranks, group)), find_operation(config.operation).min_workers);
+      group * std::max(static_cast<int>(ceil_div(config.ranks, group)), min_workers);
   for (config.workers = fewest; config.workers <= fewest + kMaxExtraNodes * group; config.workers += group) {
     try {
       config.make_topology();
@@ -123,6 +128,19 @@ int default_workers(Case config) {
     }
   }
   return fewest;
+}
+
+/// Returns the default worker counts of one of a run's blocks. They are equal wherever the graphs allow it,
+/// and an all-reduce takes each count that an operation on a graph has.
+std::set<int> default_worker_counts(const Block& block, const std::vector<Block>& run, int ranks) {
+  int min_workers = 1;
+  for (const Block& other : run) min_workers = std::max(min_workers, find_operation(other.operation).min_workers);
+  std::set<int> counts;
+  if (block.is_all_reduce() && !block.compares_codecs)
+    for (const Block& other : run)
+      if (!other.is_all_reduce() && !other.compares_codecs) counts.insert(default_workers(other, ranks, min_workers));
+  if (counts.empty()) counts.insert(default_workers(block, ranks, min_workers));
+  return counts;
 }
 
 /// Returns the case's topology, or a spanning tree of it if the operation needs one.
@@ -146,18 +164,19 @@ int hosts_needed(int ranks, const Names& hosts) {
   return count;
 }
 
-/// Returns a block's case on `ranks` ranks, still without memory, transport and size. 0 workers are the default.
-/// If that default is too small for all these ranks, fewer of them stay spread over the same hosts.
-Case place_block(const Block& block, int workers, int ranks, const Names& hosts) {
-  Case config{.topology = block.topology, .workers = workers, .ranks = ranks, .operation = block.operation};
-  if (workers == 0) {
-    if (block.compares_codecs) config.ranks = std::min(config.ranks, kMaxDefaultCodecRanks);
-    config.workers = default_workers(config);
-    config.ranks = std::min(config.ranks, config.workers);
+/// Returns a block's cases on `ranks` ranks, still without memory, transport and size. 0 workers are the defaults.
+/// If a default is too small for all these ranks, fewer of them stay spread over the same hosts.
+std::vector<Case> place_block(const Block& block, const std::vector<Block>& run, int workers, int ranks,
+                              const Names& hosts) {
+  std::vector<Case> placed;
+  for (const int count : workers > 0 ? std::set{workers} : default_worker_counts(block, run, ranks)) {
+    Case config{.topology = block.topology, .workers = count, .ranks = ranks, .operation = block.operation};
+    if (workers == 0) config.ranks = std::min(ranks, count);
+    config.hosts = std::min(hosts_needed(ranks, hosts), config.ranks);
+    config.topology = suitable_topology(config);
+    placed.push_back(config);
   }
-  config.hosts = std::min(hosts_needed(ranks, hosts), config.ranks);
-  config.topology = suitable_topology(config);
-  return config;
+  return placed;
 }
 
 /// Adds the case for each size, unless it is there already.
@@ -186,27 +205,32 @@ void require_few_rows(const Selection& selection) {
           rows, kMaxRows);
 }
 
-void add_block(std::vector<Case>& cases, const Block& block, const std::string& memory, const Selection& selection,
-               const Names& hosts) {
-  for (const int workers : given_or(selection.workers, {0})) {
-    for (const int ranks : given_or(selection.ranks, {static_cast<int>(hosts.size())})) {
-      Case config = place_block(block, workers, ranks, hosts);
-      config.memory = memory;
-      if (block.groups_by_host) {
-        if (config.hosts == 1 || config.workers <= config.hosts) continue;
-        config.operation += fmt::format(":group={}", ceil_div(config.workers, config.hosts));
-      }
-      for (const std::string& transport : given_or(selection.transports, default_transports(block, memory))) {
-        config.transport = transport;
-        add_series(cases, config, block, selection.sizes);
-      }
-      if (!block.compares_codecs || !config.on_device()) continue;
-      // A device has no phase times, so its codec times come from the same round on one rank.
-      config.ranks = config.hosts = 1;
-      config.transport = "mpi";
-      add_series(cases, config, block, selection.sizes);
-    }
+/// Adds a placed case for each transport and size.
+void add_transports(std::vector<Case>& cases, Case config, const Block& block, const Selection& selection) {
+  if (block.groups_by_host) {
+    if (config.hosts == 1 || config.workers <= config.hosts) return;
+    config.operation += fmt::format(":group={}", ceil_div(config.workers, config.hosts));
   }
+  for (const std::string& transport : given_or(selection.transports, default_transports(block, config.memory))) {
+    config.transport = transport;
+    add_series(cases, config, block, selection.sizes);
+  }
+  if (!block.compares_codecs || !config.on_device()) return;
+  // A device has no phase times, so its codec times come from the same round on one rank.
+  config.ranks = config.hosts = 1;
+  config.transport = "mpi";
+  add_series(cases, config, block, selection.sizes);
+}
+
+void add_blocks(std::vector<Case>& cases, const std::string& memory, const Selection& selection, const Names& hosts) {
+  const std::vector<Block> run = selected_blocks(selection);
+  for (const Block& block : run)
+    for (const int workers : given_or(selection.workers, {0}))
+      for (const int ranks : given_or(selection.ranks, {static_cast<int>(hosts.size())}))
+        for (Case config : place_block(block, run, workers, ranks, hosts)) {
+          config.memory = memory;
+          add_transports(cases, config, block, selection);
+        }
 }
 
 }  // namespace
@@ -222,8 +246,7 @@ std::vector<Case> plan_cases(const Selection& selection, const std::vector<std::
   if (!cases.empty()) return cases;
   require_known_names(selection);
   require_few_rows(selection);
-  for (const std::string& memory : selection.memory)
-    for (const Block& block : selected_blocks(selection)) add_block(cases, block, memory, selection, hosts);
+  for (const std::string& memory : selection.memory) add_blocks(cases, memory, selection, hosts);
   return cases;
 }
 

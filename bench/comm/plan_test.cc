@@ -48,6 +48,22 @@ TEST(Plan, HasOneWorkerPerRankUnlessTheGraphNeedsOthers) {
   EXPECT_EQ(planned("relay_sum", "ring@lazy", 8), "spanning_tree:ring/n8/r8");
 }
 
+TEST(Plan, AllOperationsHaveTheSameWorkersAndAnAllReduceThoseOfEachGraph) {
+  using Counts = std::map<std::string, std::set<int>>;
+  const auto counts = [](const Selection& selection, int ranks) {
+    Counts found;
+    for (const Case& each : plan_cases(selection, host_names(ranks, ranks))) found[each.operation].insert(each.workers);
+    return found;
+  };
+  for (const auto& [operation, workers] : counts({.is_quick = true}, 2)) EXPECT_EQ(workers, std::set{4}) << operation;
+  for (const char* operation : {"gossip", "all_reduce", "all_reduce_library"}) {
+    EXPECT_EQ(counts({}, 2)[operation], (std::set{4, 32})) << operation;
+    EXPECT_EQ(counts({}, 64)[operation], (std::set{32, 64})) << operation;
+  }
+  EXPECT_EQ(counts({.operations = {"all_reduce", "gossip"}, .topologies = {"torus"}}, 2),
+            (Counts{{"all_reduce", {9}}, {"gossip", {9}}}));
+}
+
 TEST(Plan, TimesMpiAndNcclOnAllGpus) {
   std::map<std::string, std::set<std::string>> rows;  // [transport]
   for (const Case& each : plan_cases({.memory = {"device"}}, host_names(8, 4))) {

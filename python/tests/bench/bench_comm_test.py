@@ -51,7 +51,7 @@ class BenchCommTest(FolderTest):
     def test_the_default_run_has_a_block_for_each_series_on_each_rank_count(self):
         rows, output = self.rows_of(3, "--ranks 2,3 --sizes 8,4K")
         self.assertEqual(output.count(" status\n"), len(rows) / 2)
-        self.assertIn("# all_reduce_library on complete, transport auto\n# 3 workers on 3 ranks (1 per rank)", output)
+        self.assertIn("# all_reduce_library on complete, transport auto\n# 4 workers on 3 ranks (up to 2 per", output)
         self.assertIn("social_network, transport neighbours\n# 32 workers on 3 ranks (up to 11 per rank)", output)
         for row in rows:
             self.assertIn(row["verdict"], ("PASSED", "NOISY"))
