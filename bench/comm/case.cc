@@ -96,7 +96,8 @@ int Case::group_size() const { return split_group(operation).group_size; }
 std::string Case::name() const {
   std::string size = size_text(bytes);
   std::erase(size, ' ');
-  return fmt::format("{}/n{}/r{}/{}/{}/{}/{}", topology, workers, ranks, memory, transport, operation, size);
+  return fmt::format("{}/n{}/r{}/{}/{}/{}/{}{}", topology, workers, ranks, memory, transport, operation, size,
+                     repeats_calls() ? "/" + timing_name() : "");
 }
 
 topology::Topology Case::make_topology() const {
@@ -116,7 +117,19 @@ std::string graph_checksum(const topology::Topology& topology) {
   return fmt::format("{:016x}", sum);
 }
 
+TimingRules parse_timing(const std::string& name) {
+  const auto found = std::ranges::find(kTimingNames, name);
+  if (found == kTimingNames.end()) fail_unknown("timing", name, kTimingNames);
+  return static_cast<TimingRules>(found - kTimingNames.begin());
+}
+
 Case parse_case(const std::string& name) {
+  for (const std::string& timing : kTimingNames) {
+    if (!name.ends_with("/" + timing)) continue;
+    Case config = parse_case(name.substr(0, name.rfind('/')));
+    config.timing = parse_timing(timing);
+    return config;
+  }
   std::string parts[7];  // parsed from the end, because a topology may be a path
   std::size_t end = name.size();
   for (int k = 6; k > 0; --k) {

@@ -14,6 +14,17 @@ namespace skewbench::bench_comm {
 /// Accepted in place of a transport. Selects the implementations of baseline.cc.
 inline constexpr const char* kBaseline = "baseline";
 
+/// The rules by which a row is timed. docs/comm_benchmark.md compares them.
+enum class TimingRules {
+  standard,    ///< new inputs for every round; the slowest rank
+  osu,         ///< untouched buffers; single calls between barriers; the mean over ranks
+  nccl_tests,  ///< untouched buffers; calls queued back to back; the mean over ranks
+};
+inline const std::vector<std::string> kTimingNames = {"default", "osu", "nccl-tests"};  ///< in the order of TimingRules
+
+/// Throws for an unknown name.
+TimingRules parse_timing(const std::string& name);
+
 struct Case {
   std::string topology = "ring";  ///< as in `train`, optionally with mixing weights: ring@lazy
   int workers = 1, ranks = 1;
@@ -23,11 +34,14 @@ struct Case {
   int64_t bytes = 1 << 20;           ///< size of a worker's vector
   int hosts = 1;                     ///< that its ranks are on; it depends on the job, so the name leaves it out
   bool may_reorder_ranks = true;     ///< not in the name either, so that `bench compare` can show the gain
+  TimingRules timing = TimingRules::standard;  ///< any other ends the name: .../1MiB/osu
 
   bool operator==(const Case&) const = default;
   bool differs_only_in_size(Case other) const;
 
   std::string name() const;
+  const std::string& timing_name() const { return kTimingNames[static_cast<std::size_t>(timing)]; }
+  bool repeats_calls() const { return timing != TimingRules::standard; }  ///< on the same inputs
   bool is_baseline() const { return transport == kBaseline; }
   bool on_device() const { return memory == "device"; }
   bool has_codec() const;

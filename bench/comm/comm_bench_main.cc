@@ -92,6 +92,7 @@ void parse_words(CLI::App& app, int argc, char** argv) {
 void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
   Selection& selection = line.selection;
   std::vector<std::string> sizes, cases;
+  std::string timing = Case().timing_name();
   const auto positive = CLI::Range(1, 100'000'000).description("POSITIVE");
   app.option_defaults()->ignore_case();
   app.set_version_flag("--version", std::string("skewbench ") + kVersion);
@@ -110,6 +111,9 @@ void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
       ->check(positive);
   axis("--ranks", selection.ranks, "Rank counts, up to the number started")->check(positive);
   axis("--memory", selection.memory, "Location of the vectors: host (default), device")->transform(place_name);
+  app.add_option("--timing", timing,
+                 "osu or nccl-tests: time by that benchmark's\nrules, with one worker per rank")
+      ->transform(in_lower_case);
   app.add_flag("--quick", selection.is_quick)->group("");  // `skewbench bench comm` has the help text
   app.add_option("--check", line.checked_ranks)->check(positive)->group("");
   app.add_option("--case", cases, "Rerun a row by its name, instead of the options\nabove; may be repeated");
@@ -132,11 +136,12 @@ void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
   parse_words(app, argc, argv);
 
   for (const char* name :
-       {"--operations", "--topologies", "--sizes", "--transports", "--workers", "--ranks", "--memory"})
+       {"--operations", "--topologies", "--sizes", "--transports", "--workers", "--ranks", "--memory", "--timing"})
     REQUIRE(cases.empty() || app.count(name) == 0, "--case names a whole row, so it cannot be combined with {}", name);
   for (const std::string& name : cases) selection.cases.push_back(parse_case(name));
   for (const std::string& text : sizes)
     for (const int64_t bytes : parse_sizes(text)) selection.sizes.push_back(bytes);
+  selection.timing = parse_timing(timing);
   selection.operations = join_parameters(selection.operations);
 }
 

@@ -8,6 +8,7 @@
 #include <numeric>
 #include <optional>
 
+#include "base/integers.h"
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
 #include "bench/comm/sampler.h"
@@ -247,6 +248,23 @@ void time_rounds(Row& row, CaseFixture& fixture, Sampler& sampler, Limit& limit,
   row.mix = mean_over_ranks(mix);
 }
 
+/// Collective. Times calls on untouched buffers, and then verifies another round on new inputs.
+/// The counts are those of OSU 7 and nccl-tests, as far as the budget allows.
+void time_repeated_calls(Row& row, Sampler& sampler, Budget budget) {
+  constexpr int kQueuedCalls = 20, kOsuShortSamples = 1000, kOsuLongSamples = 100, kOsuShortBytes = 8192;
+  const int period = sampler.rounds_per_sample();
+  const int calls = row.config.timing == TimingRules::osu ? period : static_cast<int>(round_up(kQueuedCalls, period));
+  const int most = row.config.bytes <= kOsuShortBytes ? kOsuShortSamples : kOsuLongSamples;
+  int samples = budget.iterations;
+  if (samples == 0) {
+    const double cost = calls * std::ranges::min(sampler.repeat(/*warm_up=*/0, /*samples=*/3, period));
+    samples = static_cast<int>(std::clamp<double>(budget.seconds / cost, kMinSamples, most));
+  }
+  row.rounds_per_sample = calls;
+  row.seconds = harness::summarise(sampler.repeat(/*warm_up=*/1 + (samples - 1) / 10, samples, calls));
+  sampler.sample();
+}
+
 /// Collective. Fills in the row's measurements. Returns this rank's first difference from the reference, if any.
 std::string time_operation(Row& row, CaseFixture& fixture, Operation& operation, const std::vector<std::string>& hosts,
                            Budget budget) {
@@ -259,7 +277,9 @@ std::string time_operation(Row& row, CaseFixture& fixture, Operation& operation,
   row.load.busiest_host = busiest_host_bytes(fixture, hosts, sampler.rounds());
 
   const double start = MPI_Wtime(), cpu_start = thread_cpu_seconds();
-  if (find_operation(row.config.operation).overlaps) {
+  if (row.config.repeats_calls()) {
+    time_repeated_calls(row, sampler, budget);
+  } else if (find_operation(row.config.operation).overlaps) {
     time_overlap(row, fixture, sampler, sample_count(budget, 3 * cost));  // an exchange, then two more at most
   } else {
     Limit limit(fixture, sampler, operation, row.load, hosts);
@@ -305,7 +325,8 @@ void time_and_verify(Row& row, const exchange::Communicator& communicator, const
                      Memory memory, Budget budget, const Implementations& implementations) {
   std::string mismatch;
   {  // frees the vectors before check_codec() takes its own
-    CaseFixture fixture(row.config, communicator, memory, /*may_batch=*/budget.iterations == 0);
+    const bool may_batch = budget.iterations == 0 && !row.config.repeats_calls();
+    CaseFixture fixture(row.config, communicator, memory, may_batch);
     row.graph = graph_checksum(fixture.topology);
     mismatch = time_operation(row, fixture, *implementations.operation(fixture), hosts, budget);
   }

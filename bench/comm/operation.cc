@@ -154,19 +154,54 @@ class LibraryAllReduceOperation : public AllReduceOperation {
       : AllReduceOperation(fixture, 1, all_reduce::Method{all_reduce::Method::library}) {}
 };
 
+/// The library's bare call, in place. A rank has one worker, whose vector needs no copy to a result.
+class InPlaceAllReduceOperation : public PeriodicOperation {
+ public:
+  explicit InPlaceAllReduceOperation(CaseFixture& fixture)
+      : PeriodicOperation(fixture), vector_(fixture.sources(0)(fixture.placement.first())) {}
+  void run(int64_t, int) override {
+    fixture_.exchange.transport().sum_over_ranks(vector_, fixture_.count, ScalarType::f32);
+  }
+  /// Counts the round as AllReduce does: 2 (n - 1) vectors of payload in all, and one vector on each rank's wire.
+  std::string check(int64_t round, int slot) override {
+    const int n = fixture_.config.workers, i = fixture_.placement.first();
+    const int64_t payload = 2 * fixture_.config.bytes * (n - 1);
+    exchange::EdgeBytes& sent = fixture_.meter.ledger.to_all(i);
+    sent.payload += payload * (i + 1) / n - payload * i / n;
+    sent.wire += fixture_.config.bytes;
+    return PeriodicOperation::check(round, slot);
+  }
+  bool overwrites_inputs() const override { return true; }
+
+ private:
+  Vectors reference(int64_t, const Vectors& x) override {
+    return Vectors(x.size(), all_reduce::all_reduce_ref<float>(std::vector(x.size(), 1.0), x));
+  }
+  const float* result(int, int) override { return vector_; }
+  float* const vector_;
+};
+
+std::unique_ptr<Operation> make_library_all_reduce(CaseFixture& fixture) {
+  const Case& config = fixture.config;
+  if (config.repeats_calls() && config.workers == config.ranks && config.ranks > 1)
+    return make<InPlaceAllReduceOperation>(fixture);
+  return make<LibraryAllReduceOperation>(fixture);
+}
+
 class ExchangeOperation : public Operation {
  public:
   explicit ExchangeOperation(CaseFixture& fixture) : fixture_(fixture) {
-    for (int slot = 0; slot < fixture.slots; ++slot)
-      channels_.push_back(fixture.exchange.open(
-          {.name = "vector", .element_bytes = 4, .bound = fixture.count, .is_read_in_place = true}));
+    for (int slot = 0; slot < fixture.slots; ++slot) {
+      const int channel = fixture.exchange.open(
+          {.name = "vector", .element_bytes = 4, .bound = fixture.count, .is_read_in_place = true});
+      slots_.push_back({{channel}, fixture.sources(slot)});
+    }
   }
   void run(int64_t round, int slot) override {
-    const int channel = channels_[static_cast<std::size_t>(slot)];
-    const exchange::VectorOf<float> source = fixture_.sources(slot);
+    const auto& [channels, source] = slots_[static_cast<std::size_t>(slot)];
     for (int i = fixture_.placement.first(); i < fixture_.placement.last(); ++i)
-      fixture_.exchange.post(channel, i, {source(i), fixture_.count});
-    fixture_.exchange.begin(round, {channel});
+      fixture_.exchange.post(channels.front(), i, {source(i), fixture_.count});
+    fixture_.exchange.begin(round, channels);
     if (fixture_.compute_seconds > 0) compute(fixture_.compute_seconds);
     fixture_.exchange.end();
     fixture_.exchange.release();
@@ -174,7 +209,7 @@ class ExchangeOperation : public Operation {
   std::string check(int64_t round, int slot) override {
     for (int to = fixture_.placement.first(); to < fixture_.placement.last(); ++to)
       for (const int from : fixture_.topology.graph(round).in(to)) {
-        const exchange::Slice got = fixture_.exchange.received(channels_[static_cast<std::size_t>(slot)], from, to);
+        const exchange::Slice got = fixture_.exchange.received(slots_[slot].channels.front(), from, to);
         const std::string mismatch =
             got.count != fixture_.count
                 ? fmt::format("{} elements", got.count)
@@ -199,8 +234,12 @@ class ExchangeOperation : public Operation {
     }
   }
 
+  struct Slot {
+    std::vector<int> channels;  // one
+    exchange::VectorOf<float> source;
+  };
   CaseFixture& fixture_;
-  std::vector<int> channels_;  // [slot]
+  std::vector<Slot> slots_;
 };
 
 low_precision::Encoding encoding_of(const Case& config, int64_t count) {
@@ -351,6 +390,7 @@ const std::vector<OperationEntry>& operation_table() {
        .graphs = Graphs::weighted,
        .supports_lanes = true,
        .supports_groups = true,
+       .is_repeatable = true,
        .min_workers = 4,  // a smaller ring is a complete graph
        .topologies = {"ring", "social_network"},
        .transports = {"auto", "neighbours"},
@@ -375,13 +415,15 @@ const std::vector<OperationEntry>& operation_table() {
        .make = make<AllReduceOperation>,
        .make_low_precision = make<EncodedAllReduceOperation>,
        .graphs = Graphs::complete,
+       .is_repeatable = true,
        .vectors_per_worker = 1,
        .topologies = {"complete"},
        .is_in_default_run = true},
       {.name = "all_reduce_library",
        .description = "MPI_Allreduce or ncclAllReduce; rounding depends on the ranks",
-       .make = make<LibraryAllReduceOperation>,
+       .make = make_library_all_reduce,
        .graphs = Graphs::complete,
+       .is_repeatable = true,
        .vectors_per_worker = 1,
        .topologies = {"complete"},
        .is_in_default_run = true},
@@ -389,6 +431,7 @@ const std::vector<OperationEntry>& operation_table() {
        .description = "Send each worker's vector to its neighbours",
        .make = make<ExchangeOperation>,
        .baseline = exchange_baseline(),
+       .is_repeatable = true,
        .vectors_per_worker = 1,
        .transports = {"neighbours"},  // in shared memory it only passes pointers
        .is_in_default_run = true},
@@ -420,6 +463,9 @@ void require_compatible(const Case& each, const topology::Topology& topology) {
           "an all-reduce runs on the topology complete, not {}", each.topology);
   REQUIRE(!each.has_codec() || !each.codec().needs_differences() || topology.named().period == 1,
           "{} sends differences, so it needs fixed neighbours, but they change on {}", each.operation, topology.name);
+  REQUIRE(!each.repeats_calls() || (entry.is_repeatable && !each.has_codec()),
+          "--timing {} takes exchange, gossip, all_reduce and all_reduce_library without a codec, not {}",
+          each.timing_name(), each.operation);
   if (entry.graphs == Graphs::weighted) topology.mixing(0);
   if (entry.graphs == Graphs::trees) relaysum::require_trees(topology);
   const bool is_compressed = each.has_codec() && !each.codec().is_low_precision();

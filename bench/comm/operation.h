@@ -20,11 +20,13 @@ class Operation {
   /// Collective. Runs one round on the vectors of a slot.
   virtual void run(int64_t round, int slot) = 0;
   /// Describes the first bitwise difference from the reference, or returns an empty string.
-  /// Collective, and called for every round, in order.
+  /// Collective, and called for every round in order, unless the case repeats calls.
   virtual std::string check(int64_t round, int slot) = 0;
   /// The bytes that a round must read plus those that it must write on this rank, each counted once.
   /// 0 if it only passes pointers.
   virtual int64_t touched_bytes() const = 0;
+  /// If it does, only the first round after new inputs can be checked.
+  virtual bool overwrites_inputs() const { return false; }
 };
 
 using Vectors = std::vector<std::vector<float>>;
@@ -105,6 +107,7 @@ struct OperationEntry {
   bool supports_lanes = false;   ///< whether a topology may split the vector over several graphs
   bool supports_groups = false;  ///< whether it takes :group=G, so that the topology links groups of workers
   bool overlaps = false;         ///< whether a round computes for CaseFixture::compute_seconds
+  bool is_repeatable = false;    ///< whether, without a codec, a round depends only on the vectors of its slot
   /// Its memory in vectors, so that a row that cannot fit is skipped.
   int vectors_per_worker = 2, vectors_per_edge = 0;
 

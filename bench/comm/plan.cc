@@ -88,8 +88,21 @@ std::vector<Block> default_blocks(bool is_quick) {
   return blocks;
 }
 
+/// The default run of the timings that repeat a call. The exchange also gets the blocking call that OSU times.
+std::vector<Block> repeatable_blocks(bool is_quick) {
+  std::vector<Block> blocks;
+  for (const OperationEntry& entry : operation_table()) {
+    if (!entry.is_in_default_run || !entry.is_repeatable) continue;
+    blocks.push_back({entry.name, entry.topologies.front(), entry.transports, is_quick ? kQuickSizes : kDefaultSizes});
+    if (entry.name == "exchange") blocks.back().transports.push_back(kBaseline);
+  }
+  return blocks;
+}
+
 std::vector<Block> selected_blocks(const Selection& selection) {
-  if (selection.operations.empty() && selection.topologies.empty()) return default_blocks(selection.is_quick);
+  if (selection.operations.empty() && selection.topologies.empty())
+    return selection.timing == TimingRules::standard ? default_blocks(selection.is_quick)
+                                                     : repeatable_blocks(selection.is_quick);
   std::vector<Block> blocks;
   for (const std::string& operation : given_or(selection.operations, {Case().operation})) {
     const OperationEntry& entry = find_operation(operation);
@@ -130,16 +143,24 @@ int default_workers(const Block& block, int ranks, int min_workers) {
   return fewest;
 }
 
+struct Run {
+  explicit Run(const Selection& selection) : blocks(selected_blocks(selection)) {
+    if (selection.timing != TimingRules::standard) return;  // OSU and nccl-tests have one worker per rank
+    for (const Block& block : blocks) min_workers = std::max(min_workers, find_operation(block.operation).min_workers);
+  }
+  std::vector<Block> blocks;
+  int min_workers = 1;
+};
+
 /// Returns the default worker counts of one of a run's blocks. They are equal wherever the graphs allow it,
 /// and an all-reduce takes each count that an operation on a graph has.
-std::set<int> default_worker_counts(const Block& block, const std::vector<Block>& run, int ranks) {
-  int min_workers = 1;
-  for (const Block& other : run) min_workers = std::max(min_workers, find_operation(other.operation).min_workers);
+std::set<int> default_worker_counts(const Block& block, const Run& run, int ranks) {
   std::set<int> counts;
   if (block.is_all_reduce() && !block.compares_codecs)
-    for (const Block& other : run)
-      if (!other.is_all_reduce() && !other.compares_codecs) counts.insert(default_workers(other, ranks, min_workers));
-  if (counts.empty()) counts.insert(default_workers(block, ranks, min_workers));
+    for (const Block& other : run.blocks)
+      if (!other.is_all_reduce() && !other.compares_codecs)
+        counts.insert(default_workers(other, ranks, run.min_workers));
+  if (counts.empty()) counts.insert(default_workers(block, ranks, run.min_workers));
   return counts;
 }
 
@@ -166,7 +187,7 @@ int hosts_needed(int ranks, const Names& hosts) {
 
 /// Returns a block's cases on `ranks` ranks, still without memory, transport and size. 0 workers are the defaults.
 /// If a default is too small for all these ranks, fewer of them stay spread over the same hosts.
-std::vector<Case> place_block(const Block& block, const std::vector<Block>& run, int workers, int ranks,
+std::vector<Case> place_block(const Block& block, const Run& run, int workers, int ranks,
                               const Names& hosts) {
   std::vector<Case> placed;
   for (const int count : workers > 0 ? std::set{workers} : default_worker_counts(block, run, ranks)) {
@@ -223,12 +244,13 @@ void add_transports(std::vector<Case>& cases, Case config, const Block& block, c
 }
 
 void add_blocks(std::vector<Case>& cases, const std::string& memory, const Selection& selection, const Names& hosts) {
-  const std::vector<Block> run = selected_blocks(selection);
-  for (const Block& block : run)
+  const Run run(selection);
+  for (const Block& block : run.blocks)
     for (const int workers : given_or(selection.workers, {0}))
       for (const int ranks : given_or(selection.ranks, {static_cast<int>(hosts.size())}))
         for (Case config : place_block(block, run, workers, ranks, hosts)) {
           config.memory = memory;
+          config.timing = selection.timing;
           add_transports(cases, config, block, selection);
         }
 }

@@ -14,6 +14,7 @@ struct Selection {
   std::vector<int> workers{}, ranks{};
   std::vector<int64_t> sizes{};
   bool is_quick = false;      ///< a small part of the default run
+  TimingRules timing = TimingRules::standard;
   std::vector<Case> cases{};  ///< if there are any, they replace all of the above
 
   bool uses_device() const;

@@ -22,6 +22,12 @@ constexpr const char* kLegend = R"(#
 # error: a codec's relative error on normally distributed values
 )";
 
+constexpr const char* kRepeatedCallsLegend = R"(#
+# p50, mean, p99: time per round, averaged over the ranks, on buffers that stay
+#   untouched; {}
+# algbw: size / mean; busbw: bytes on a worker's link / mean, as in nccl-tests
+)";
+
 /// The column `verdict` of the result files.
 std::string stored_name(Status status) {
   switch (status) {
@@ -73,6 +79,7 @@ std::vector<Cell> cells_of(const Row& row) {
   }
   cells.push_back({"algbw", "(GB/s)", 8, number_text(1e-9 * row.algbw())});
   cells.push_back({"busbw", "(GB/s)", 8, number_text(1e-9 * row.busbw())});
+  if (row.config.repeats_calls()) return cells;
   cells.push_back({"limit", "(%)", 6, percent_text(row.limit_share)});
   cells.push_back({"comm", "(%)", 5, percent_text(row.exchange / (row.encode + row.exchange + row.decode + row.mix))});
   if (row.config.has_codec()) cells.push_back({"error", "", 8, number_text(row.codec_error)});
@@ -137,6 +144,7 @@ harness::Columns Row::columns() const {
           {"transport", config.transport},
           {"operation", config.operation},
           {"memory", config.memory},
+          {"timing", config.timing_name()},
           {"samples", t.samples},
           {"rounds_per_sample", int64_t{rounds_per_sample}},
           {"cpu_share", timed(cpu_share)},
@@ -177,15 +185,21 @@ void print_comment(const std::string& text) {
 }
 
 void print_legend(const Case& example) {
-  fmt::print("{}", kLegend);
+  if (example.repeats_calls())
+    fmt::print(kRepeatedCallsLegend, example.timing == TimingRules::osu
+                                         ? "single calls between barriers, as in OSU"
+                                         : "calls queued back to back, as in nccl-tests");
+  else
+    fmt::print("{}", kLegend);
   print_comment("to time a single row: --case " + example.name());
 }
 
 void print_block_heading(const Row& first) {
   const Case& config = first.config;
   fmt::print("\n");
-  print_comment(fmt::format("{} on {}, transport {}{}", config.operation, config.topology, config.transport,
-                            config.on_device() ? ", device memory" : ""));
+  print_comment(fmt::format("{} on {}, transport {}{}{}", config.operation, config.topology, config.transport,
+                            config.on_device() ? ", device memory" : "",
+                            config.repeats_calls() ? ", timing " + config.timing_name() : ""));
   print_comment(fmt::format("{} on {} ({}{} per rank), {}{}{}", counted(config.workers, "worker"),
                             counted(config.ranks, "rank"), config.workers % config.ranks == 0 ? "" : "up to ",
                             ceil_div(config.workers, config.ranks), counted(config.hosts, "host"),

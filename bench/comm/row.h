@@ -41,7 +41,7 @@ struct Row {
   Status status = Status::pending;
   std::string reason{};            ///< why it has no times, or why they are unreliable
   std::string graph{};             ///< graph_checksum(), unless the row did not start
-  harness::SampleStats seconds{};  ///< time per round on the slowest rank
+  harness::SampleStats seconds{};  ///< time per round: on the slowest rank, or by config.timing the mean
   double limit_share = kNone;      ///< the time for the bytes that a round must touch, divided by the median
   /// Seconds per round, averaged over ranks. The baseline and devices have none.
   double encode = kNone, exchange = kNone, decode = kNone, mix = kNone;

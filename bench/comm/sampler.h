@@ -28,11 +28,18 @@ class Sampler {
   /// Collective. Takes a sample, and returns the mean seconds per round on the slowest rank.
   double sample();
 
+  /// Collective. Runs `samples` samples of `calls` rounds each on untouched buffers, with a barrier before each sample
+  /// and a wait for the device after it. Returns the seconds per round of each, as the mean over the ranks.
+  /// The first `warm_up` samples come in addition. Needs a single slot. Verifies the last round, if that is possible.
+  std::vector<double> repeat(int warm_up, int samples, int calls);
+
   int rounds_per_sample() const { return std::lcm(fixture_.slots, fixture_.topology.named().period); }
   int64_t rounds() const { return rounds_; }
   const std::string& mismatch() const { return mismatch_; }
 
  private:
+  void fill_slot(int slot, int64_t round);
+  void check_slot(int slot, int64_t round);
   double time_batch();
 
   CaseFixture& fixture_;

@@ -36,6 +36,7 @@ class Altered : public Operation {
   void prepare(int64_t round, int slot) override { inner_->prepare(round, slot); }
   void run(int64_t round, int slot) override { replacement_(*inner_, fixture_, round, slot); }
   std::string check(int64_t round, int slot) override { return inner_->check(round, slot); }
+  bool overwrites_inputs() const override { return inner_->overwrites_inputs(); }
   int64_t touched_bytes() const override { return inner_->touched_bytes(); }
 
  private:

@@ -104,6 +104,13 @@ class BenchCommTest(FolderTest):
         self.assertGreaterEqual(row["t_p99_s"], row["t_p50_s"])
         self.assertRegex(output, r"4 B +100( +[\d.]+){3} ")
 
+    def test_rows_name_their_timing(self):
+        (row,), output = self.rows_of(2, "--timing OSU --operations all_reduce_library --sizes 4K")
+        self.assertEqual((row["case"], row["timing"]), ("complete/n2/r2/host/auto/all_reduce_library/4KiB/osu", "osu"))
+        self.assertAlmostEqual(row["busbw"] * row["t_mean_s"], 4096)
+        self.assertIn("transport auto, timing osu\n", output)
+        self.rejected("did you mean 'nccl-tests'", "--timing", "nccl")
+
     def test_the_cost_of_a_star_is_that_of_its_hub(self):
         (row,), _ = self.rows_of(3, "--topologies star --workers 12 --sizes 1KB --transports mpi")
         self.assertEqual((row["busiest_rank_bytes"], row["busiest_link_bytes"]), (4000, 8000))
