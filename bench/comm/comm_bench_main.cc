@@ -83,8 +83,7 @@ void parse_words(CLI::App& app, int argc, char** argv) {
   const std::string extra = app.remaining().front(), name = extra.substr(0, extra.find('='));
   REQUIRE(extra.starts_with('-'), "'{}' is not an option; options start with --", extra);
   std::vector<std::string> known;
-  for (const CLI::Option* option : app.get_options())
-    known.push_back("--" + option->get_lnames().front());
+  for (const CLI::Option* option : app.get_options()) known.push_back("--" + option->get_lnames().front());
   fail("unknown option '{}'{} See --help", name, hint_at_nearest(name, known));
 }
 
@@ -111,8 +110,7 @@ void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
       ->check(positive);
   axis("--ranks", selection.ranks, "Rank counts, up to the number started")->check(positive);
   axis("--memory", selection.memory, "Location of the vectors: host (default), device")->transform(place_name);
-  app.add_option("--timing", timing,
-                 "osu or nccl-tests: time by that benchmark's\nrules, with one worker per rank")
+  app.add_option("--timing", timing, "osu or nccl-tests: time by that benchmark's\nrules, with one worker per rank")
       ->transform(in_lower_case);
   app.add_flag("--quick", selection.is_quick)->group("");  // `skewbench bench comm` has the help text
   app.add_option("--check", line.checked_ranks)->check(positive)->group("");

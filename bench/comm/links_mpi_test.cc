@@ -10,7 +10,6 @@
 
 #include "bench/comm/testing/measured_rows.h"
 
-
 namespace skewbench::bench_comm::links_mpi_test {
 
 TEST(Links, EveryPairOfHostsMeetsOnceAndNoHostTwiceInARound) {

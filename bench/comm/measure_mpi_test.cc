@@ -10,7 +10,6 @@
 
 #include "bench/comm/testing/measured_rows.h"
 
-
 namespace skewbench::bench_comm::measure_mpi_test {
 
 /// On a ring every worker sends its vector twice, and each rank the vectors of its first and last worker.

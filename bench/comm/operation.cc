@@ -327,7 +327,8 @@ class EncodedAllReduceOperation : public Operation {
         weights_(static_cast<std::size_t>(fixture.config.workers), 1.0 / fixture.config.workers),
         sums_(static_cast<std::size_t>(fixture.slots)) {
     for (int slot = 0; slot < fixture.slots; ++slot)
-      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, encoding_of(fixture.config, fixture.count), fixture.config.codec().group_size());
+      reduces_.emplace_back(transport_, fixture.placement, fixture.meter, encoding_of(fixture.config, fixture.count),
+                            fixture.config.codec().group_size());
   }
   void run(int64_t, int slot) override {
     const auto at = static_cast<std::size_t>(slot);

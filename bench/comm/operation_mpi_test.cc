@@ -8,7 +8,6 @@
 
 #include "bench/comm/testing/measured_rows.h"
 
-
 namespace skewbench::bench_comm::operation_mpi_test {
 
 TEST(Baseline, MatchesGossipOnStaticGraphs) {

@@ -131,8 +131,7 @@ int default_workers(const Block& block, int ranks, int min_workers) {
   if (const std::optional<int> fixed = topology::fixed_size(config.graph_name()))
     return static_cast<int>(std::min<int64_t>(int64_t{*fixed} * group, topology::kMaxWorkers + 1));
   constexpr int kMaxExtraNodes = 16;
-  const int fewest =
-      group * std::max(static_cast<int>(ceil_div(config.ranks, group)), min_workers);
+  const int fewest = group * std::max(static_cast<int>(ceil_div(config.ranks, group)), min_workers);
   for (config.workers = fewest; config.workers <= fewest + kMaxExtraNodes * group; config.workers += group) {
     try {
       config.make_topology();
@@ -187,8 +186,7 @@ int hosts_needed(int ranks, const Names& hosts) {
 
 /// Returns a block's cases on `ranks` ranks, still without memory, transport and size. 0 workers are the defaults.
 /// If a default is too small for all these ranks, fewer of them stay spread over the same hosts.
-std::vector<Case> place_block(const Block& block, const Run& run, int workers, int ranks,
-                              const Names& hosts) {
+std::vector<Case> place_block(const Block& block, const Run& run, int workers, int ranks, const Names& hosts) {
   std::vector<Case> placed;
   for (const int count : workers > 0 ? std::set{workers} : default_worker_counts(block, run, ranks)) {
     Case config{.topology = block.topology, .workers = count, .ranks = ranks, .operation = block.operation};

@@ -13,7 +13,7 @@ struct Selection {
   std::vector<std::string> operations{}, topologies{}, transports{}, memory = {"host"};
   std::vector<int> workers{}, ranks{};
   std::vector<int64_t> sizes{};
-  bool is_quick = false;      ///< a small part of the default run
+  bool is_quick = false;  ///< a small part of the default run
   TimingRules timing = TimingRules::standard;
   std::vector<Case> cases{};  ///< if there are any, they replace all of the above
 

@@ -43,7 +43,8 @@ TEST(RepeatedCalls, TheDefaultRowsAreCorrectAndCountTheBytesOfTheDefaultTiming) 
 
 TEST(RepeatedCalls, CoverWholePeriodsOfAChangingGraph) {
   for (const auto& [timing, calls] : {std::pair{TimingRules::osu, 3}, std::pair{TimingRules::nccl_tests, 21}}) {
-    const Case each{.topology = "exponential_one_peer", .workers = 8, .ranks = all().size(), .bytes = 4, .timing = timing};
+    const Case each{
+        .topology = "exponential_one_peer", .workers = 8, .ranks = all().size(), .bytes = 4, .timing = timing};
     const Row row = measure(each, all(), host_names(all().size(), all().size()), Memory(), {.seconds = 1e-6});
     expect_passed(row);
     EXPECT_EQ(row.rounds_per_sample, calls);
@@ -53,10 +54,11 @@ TEST(RepeatedCalls, CoverWholePeriodsOfAChangingGraph) {
 TEST(RepeatedCalls, LeaveTheBuffersUntouched) {
   for (const auto& [timing, calls] : {std::pair{TimingRules::osu, 1}, std::pair{TimingRules::nccl_tests, 20}}) {
     std::map<float, int> rounds;  // [first element of the input]
-    const Row row = altered_row("gossip", timing, [&](Operation& gossip, CaseFixture& fixture, int64_t round, int slot) {
-      ++rounds[*fixture.sources(slot)(fixture.placement.first())];
-      gossip.run(round, slot);
-    });
+    const Row row =
+        altered_row("gossip", timing, [&](Operation& gossip, CaseFixture& fixture, int64_t round, int slot) {
+          ++rounds[*fixture.sources(slot)(fixture.placement.first())];
+          gossip.run(round, slot);
+        });
     std::multiset<int> counts;
     for (const auto& [input, count] : rounds) counts.insert(count);
     EXPECT_EQ(counts, (std::multiset{1, 1, 11 * calls, 1}));
@@ -68,22 +70,25 @@ TEST(RepeatedCalls, LeaveTheBuffersUntouched) {
 TEST(RepeatedCalls, AreVerifiedBeforeAtTheEndAndAfter) {
   for (const std::string operation : {"gossip", "all_reduce_library"}) {
     for (const int64_t skipped : {1, 13}) {
-      const Row row = altered_row(operation, TimingRules::osu, [&](Operation& inner, CaseFixture&, int64_t round, int slot) {
-        if (round != skipped) inner.run(round, slot);
-      });
+      const Row row =
+          altered_row(operation, TimingRules::osu, [&](Operation& inner, CaseFixture&, int64_t round, int slot) {
+            if (round != skipped) inner.run(round, slot);
+          });
       EXPECT_TRUE(row.reason.starts_with(fmt::format("round {}, ", skipped))) << operation << ": " << row.reason;
     }
   }
-  const Row idle = altered_row("gossip", TimingRules::osu, [](Operation& gossip, CaseFixture&, int64_t round, int slot) {
-    if (round < 2 || round > 12) gossip.run(round, slot);
-  });
+  const Row idle =
+      altered_row("gossip", TimingRules::osu, [](Operation& gossip, CaseFixture&, int64_t round, int slot) {
+        if (round < 2 || round > 12) gossip.run(round, slot);
+      });
   EXPECT_EQ(idle.status, Status::incorrect);
 }
 
 TEST(RepeatedCalls, RefuseOperationsWithState) {
   for (const char* operation : {"relay_sum", "gossip:int8", "overlap"})
-    EXPECT_THROW(validate_case({.topology = "chain", .workers = 4, .operation = operation, .timing = TimingRules::osu}, 1),
-                 Error);
+    EXPECT_THROW(
+        validate_case({.topology = "chain", .workers = 4, .operation = operation, .timing = TimingRules::osu}, 1),
+        Error);
 }
 
 }  // namespace skewbench::bench_comm::sampler_mpi_test

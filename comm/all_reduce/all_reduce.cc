@@ -2,12 +2,47 @@
 
 #include <algorithm>
 #include <numeric>
+#include <span>
 
 #include "base/error.h"
 #include "base/integers.h"
 #include "comm/exchange/phase_timer.h"
 
 namespace skewbench::all_reduce {
+namespace {
+
+/// Above this size, a second round costs less than adding the other half of the vector.
+constexpr int64_t kMaxSwappedBytes = 64 << 10;
+/// A sum that reads no more takes less time than its timer, and counts as part of the exchange.
+constexpr int64_t kMaxUntimedSumBytes = 1024;
+
+template <class T>
+void timed_sum(const RankRound& round, std::span<const mix::Input<T>> inputs, int64_t count, T* sum) {
+  std::optional<exchange::PhaseTimer> timer;
+  if (std::ssize(inputs) * count * int64_t{sizeof(T)} > kMaxUntimedSumBytes)
+    timer.emplace(round.meter, exchange::Phase::mix);
+  mix::mix<T>(round.transport.memory(), inputs, count, sum, 1);
+}
+
+/// For two ranks with a worker each. They swap their vectors and both form the whole sum,
+/// which sends the bytes of the direct route in one round instead of two.
+template <class T>
+void swap_and_sum(RankRound& round, Buffer<std::byte>& buffer, int own, const std::vector<double>& weight, const T* x,
+                  int64_t count, T* sum) {
+  const int other = 1 - own;
+  const int64_t bytes = count * int64_t{sizeof(T)};
+  round.sends.push_back({other, const_cast<T*>(x), bytes, {own, other}});
+  round.receives.push_back({other, nullptr, bytes, {other, own}});
+  round.assign_buffers(buffer);
+  round.begin();
+  const T* const received = static_cast<const T*>(round.receives.front().data);
+  const mix::Input<T> inputs[] = {{own == 0 ? x : received, 1, static_cast<T>(weight[0])},
+                                  {own == 0 ? received : x, 1, static_cast<T>(weight[1])}};
+  timed_sum<T>(round, inputs, count, sum);
+  round.end();
+}
+
+}  // namespace
 
 template <class T>
 AllReduce<T>::AllReduce(exchange::Transport& transport, const exchange::Placement& placement, exchange::Meter& meter,
@@ -48,8 +83,7 @@ void AllReduce<T>::receive_result(int rank, Range range) {
 template <class T>
 void AllReduce<T>::sum_into_result(const Inputs& inputs, Range range) {
   if (range.length == 0) return;
-  const exchange::PhaseTimer timer(meter_, exchange::Phase::mix);
-  mix::mix<T>(transport_.memory(), inputs, range.length, result_.data() + range.begin, 1);
+  timed_sum<T>(round_, inputs, range.length, result_.data() + range.begin);
 }
 
 /// Sends each rank of the group its slice of every local vector, without packing. Returns this rank's slices of the
@@ -178,8 +212,11 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
                             transport_.memory().on_device());
   meter_.clock.announce_times();
   result_.place(placement_, all_workers_, source);
+  const bool is_pair = placement_.workers() == 2 && placement_.ranks() == 2 && method_->groups.size() == 1;
   if (method_->kind == Method::library)
     sum_by_library(weight, source);
+  else if (is_pair && count_ * int64_t{sizeof(T)} <= kMaxSwappedBytes)
+    swap_and_sum(round_, buffer_, placement_.rank(), weight, source(placement_.rank()), count_, result_.data());
   else
     sum_in_fixed_order(RankGroups(method_->groups, placement_, count_), all_workers_, weight, source);
   count_payload();

@@ -18,7 +18,8 @@ void expect_same_bits(Method method, const std::string& transport_name) {
   const exchange::Communicator& communicator = *exchange::test_communicator();
   const auto arena = exchange::make_arena(communicator, transport_name);
   const auto transport = exchange::make_transport(communicator, arena ? Memory(*arena) : Memory(), transport_name);
-  for (const int workers : {8, 13, 32}) {
+  for (const int workers : {2, 8, 13, 32}) {
+    if (workers < communicator.size()) continue;
     for (const int64_t count : {1, 15, 16, 100, 1037, 5000}) {  // fewer elements than workers, and tails
       const exchange::Placement placement(workers, communicator.size(), communicator.rank());
       exchange::Meter meter;
@@ -96,6 +97,15 @@ exchange::EdgeBytes bytes_sent(Method method, int workers, int64_t count) {
     sum.wire += bytes.wire;
   }
   return sum;
+}
+
+TEST(AllReduce, APairSendsOneVectorEachAtAnySize) {
+  if (exchange::test_communicator()->size() != 2) return;
+  for (const int64_t count : {1, 1000, 100'000}) {
+    const exchange::EdgeBytes sent = bytes_sent({Method::fixed_order}, /*workers=*/2, count);
+    EXPECT_EQ(sent.wire, 4 * count);
+    EXPECT_EQ(sent.payload, 4 * count);
+  }
 }
 
 TEST(AllReduce, WithTheRunningSumARankSendsLessThanTwoVectors) {

@@ -13,6 +13,7 @@
 #include <cstring>
 #include <exception>
 #include <iterator>
+#include <span>
 
 #include "base/process_file.h"
 #include "comm/exchange/reordering.h"
@@ -147,7 +148,10 @@ class SharedTransport : public Transport {
     bool is_free = true;
     for (Peer& peer : peers_) {
       if (!peer.receives.empty()) acknowledge(peer);
-      is_free = (is_read(peer) || !peer.is_zero_copy) && is_free;
+      if (peer.is_zero_copy)
+        is_free = is_read(peer) && is_free;
+      else if (!peer.has_read)
+        __builtin_prefetch(&peer.theirs->read);  // for the next publish()
     }
     is_released_ = (!remote_ || remote_->release()) && is_free;
     return is_released_;
@@ -159,7 +163,7 @@ class SharedTransport : public Transport {
       if (!peer.has_arrived)
         for (const Message* message : peer.receives)
           all.push_back({message->edge.from, message->edge.to, message->bytes});
-      else if (peer.receives.empty() && !peer.has_read)
+      else if (peer.receives.empty() && peer.theirs->read.load(std::memory_order_relaxed) != peer.sent)
         all.push_back({peer.edge.from, peer.edge.to, peer.bytes, /*is_sent=*/true});
     }
     if (remote_) std::ranges::copy(remote_->missing(), std::back_inserter(all));
@@ -201,8 +205,11 @@ class SharedTransport : public Transport {
     for (const Message* message : peer.sends)
       if (is_copied(message)) to_copy += round_up(message->bytes, kAlignment);
     peer.is_zero_copy = false;
-    std::byte* copy = peer.copies.at_least(to_copy);
     Mailbox& mailbox = *peer.ours;
+    // A single message that fits beside its extent arrives in the same cache line as `sent`.
+    const std::span<std::byte> spare = std::as_writable_bytes(std::span(mailbox.first).subspan(1));
+    const bool is_inline = peer.sends.size() == 1 && peer.sends.front()->bytes <= std::ssize(spare);
+    std::byte* copy = is_inline ? spare.data() : peer.copies.at_least(to_copy);
     Extent* const extents =
         peer.sends.size() <= std::size(mailbox.first) ? mailbox.first : peer.list.at_least(std::ssize(peer.sends));
     for (std::size_t i = 0; i < peer.sends.size(); ++i) {

@@ -11,8 +11,8 @@ namespace skewbench::bench_comm {
 
 inline const exchange::Communicator& all() { return *exchange::test_communicator(); }
 
-inline Row row_of(const std::string& topology, const std::string& transport, const std::string& operation, int64_t bytes,
-           const Implementations& implementations = {}) {
+inline Row row_of(const std::string& topology, const std::string& transport, const std::string& operation,
+                  int64_t bytes, const Implementations& implementations = {}) {
   const Case each{topology, /*workers=*/16, all().size(), "host", transport, operation, bytes};
   validate_case(each, all().size());
   return measure(each, all(), host_names(all().size(), all().size()), Memory(), {.seconds = 1e-6}, implementations);
