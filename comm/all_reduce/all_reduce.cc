@@ -11,8 +11,6 @@
 namespace skewbench::all_reduce {
 namespace {
 
-/// Above this size, a second round costs less than adding the other half of the vector.
-constexpr int64_t kMaxSwappedBytes = 64 << 10;
 /// A sum that reads no more takes less time than its timer, and counts as part of the exchange.
 constexpr int64_t kMaxUntimedSumBytes = 1024;
 
@@ -22,6 +20,13 @@ void timed_sum(const RankRound& round, std::span<const mix::Input<T>> inputs, in
   if (std::ssize(inputs) * count * int64_t{sizeof(T)} > kMaxUntimedSumBytes)
     timer.emplace(round.meter, exchange::Phase::mix);
   mix::mix<T>(round.transport.memory(), inputs, count, sum, 1);
+}
+
+/// A long vector that has to be copied takes two rounds, which halves the receive buffer and the additions.
+bool should_swap(const exchange::Transport& transport, const exchange::Placement& placement, int64_t bytes) {
+  constexpr int64_t kMaxCopiedBytes = 64 << 10;
+  if (placement.workers() != 2 || placement.ranks() != 2) return false;
+  return bytes <= kMaxCopiedBytes || transport.reads_in_place(1 - placement.rank(), bytes);
 }
 
 /// For two ranks with a worker each. They swap their vectors and both form the whole sum,
@@ -212,10 +217,9 @@ const T* AllReduce<T>::combine(const std::vector<double>& weight, const exchange
                             transport_.memory().on_device());
   meter_.clock.announce_times();
   result_.place(placement_, all_workers_, source);
-  const bool is_pair = placement_.workers() == 2 && placement_.ranks() == 2 && method_->groups.size() == 1;
   if (method_->kind == Method::library)
     sum_by_library(weight, source);
-  else if (is_pair && count_ * int64_t{sizeof(T)} <= kMaxSwappedBytes)
+  else if (method_->groups.size() == 1 && should_swap(transport_, placement_, count_ * int64_t{sizeof(T)}))
     swap_and_sum(round_, buffer_, placement_.rank(), weight, source(placement_.rank()), count_, result_.data());
   else
     sum_in_fixed_order(RankGroups(method_->groups, placement_, count_), all_workers_, weight, source);
