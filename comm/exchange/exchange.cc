@@ -134,13 +134,13 @@ void Exchange::count_bytes(ChannelState& channel) {
 
 /// Sends the lengths of variable-length messages in a preliminary round, one list per neighbouring rank.
 void Exchange::exchange_lengths(const PhasePlan& phase, const std::vector<int>& channels) {
-  std::vector<std::vector<int64_t>> to_send(phase.neighbours().size()), to_receive(to_send.size());
-  const auto at = [&](int rank) { return rank_index(phase.neighbours(), rank); };
   std::vector<ChannelState*> variable;
   for (const int handle : channels)
     if (ChannelState& channel = channels_[static_cast<std::size_t>(handle)]; !channel.spec.fixed_length)
       variable.push_back(&channel);
   if (variable.empty()) return;
+  std::vector<std::vector<int64_t>> to_send(phase.neighbours().size()), to_receive(to_send.size());
+  const auto at = [&](int rank) { return rank_index(phase.neighbours(), rank); };
   for (const ChannelState* channel : variable) {
     for (const auto& [rank, from, to] : channel->plan->outgoing)
       to_send[at(rank)].push_back(sent(*channel, from, to).count);
