@@ -305,6 +305,16 @@ def test_mpi_and_nccl_are_verified_on_emulated_gpus(tmp_path):
     assert labels == ["gossip:sign mpi", "gossip:sign nccl"]
 
 
+@pytest.mark.cuda
+def test_queued_calls_are_verified_on_emulated_gpus(tmp_path):
+    program = str(BUILD / "cuda_on_cpu/bin/comm_bench")
+    options = "--timing nccl-tests --memory device --transports mpi,nccl --sizes 1KB --iterations 1"
+    command = [program, *options.split(), f"--out={tmp_path}/rows"]
+    assert foreground.run(mpi_launcher.find_launcher(program).start(command, 2, bind=False)) == 0
+    rows = comm_results.read(tmp_path / "rows.h5").rows
+    assert [(comm_results.has_times(row), row["rounds_per_sample"]) for row in rows] == 8 * [(True, 20)]
+
+
 def test_each_ratio_is_to_the_better_layout_of_pytorch_at_the_same_precision():
     turn = {"fp32": 0.002, "tf32": 0.001}
     for precision in ("fp32", "tf32"):
