@@ -15,9 +15,9 @@ namespace skewbench::bench_comm::measure_mpi_test {
 /// On a ring every worker sends its vector twice, and each rank the vectors of its first and last worker.
 TEST(Measure, CountsBytes) {
   const Row row = row_of("ring", "auto", "gossip", kBytes);
-  EXPECT_EQ(row.load.payload, 16 * 2 * kBytes);
+  EXPECT_EQ(row.load.payload, kBytes * 16 * 2);
   const int ranks = all().size();
-  EXPECT_EQ(row.load.wire, ranks == 1 ? 0 : 2 * ranks * kBytes);
+  EXPECT_EQ(row.load.wire, ranks == 1 ? 0 : kBytes * 2 * ranks);
   EXPECT_EQ(row.load.busiest_host, 0);
   EXPECT_DOUBLE_EQ(row.algbw(), kBytes / row.seconds.mean);
   EXPECT_DOUBLE_EQ(row.busbw(), 2 * row.algbw());
@@ -55,7 +55,7 @@ TEST(Measure, ReordersTheRanksOnEveryTransport) {
     expect_passed(reordered);
     EXPECT_TRUE(reordered.is_reordered && !kept.is_reordered) << transport;
     EXPECT_EQ(reordered.load.wire, kept.load.wire) << transport;
-    EXPECT_LE(2 * reordered.load.busiest_host.value(), kept.load.busiest_host.value()) << transport;
+    EXPECT_LE(2 * reordered.load.busiest_host.value_or(1), kept.load.busiest_host.value_or(0)) << transport;
   }
 }
 
@@ -64,7 +64,7 @@ TEST(Measure, AllTransportsCountTheSameBytes) {
   transports.push_back(kBaseline);
   for (const std::string& transport : transports) {
     const Load load = row_of("star", transport, "exchange", kBytes).load;
-    EXPECT_EQ(load.payload, 2 * 15 * kBytes) << transport;
+    EXPECT_EQ(load.payload, kBytes * 2 * 15) << transport;
     EXPECT_EQ(load.busiest_worker, 15 * kBytes) << transport;
   }
 }
@@ -81,10 +81,10 @@ TEST(Measure, PassingPointersHasNoBandwidthAndNoLimit) {
 }
 
 TEST(Measure, EachOperationTouchesItsOwnBytes) {
-  EXPECT_EQ(row_of("ring", "auto", "gossip", kBytes).load.touched, 2 * 16 * kBytes);
+  EXPECT_EQ(row_of("ring", "auto", "gossip", kBytes).load.touched, kBytes * 2 * 16);
   EXPECT_EQ(row_of("complete", "auto", "all_reduce", kBytes).load.touched, (16 + all().size()) * kBytes);
   // 2 of a chain's 30 messages go to its ends.
-  EXPECT_EQ(row_of("chain", "auto", "relay_sum", kBytes).load.touched, 2 * (16 + 28) * kBytes);
+  EXPECT_EQ(row_of("chain", "auto", "relay_sum", kBytes).load.touched, kBytes * 2 * (16 + 28));
   const Load sign = row_of("ring", "auto", "gossip:sign", kBytes).load;  // with error feedback
   EXPECT_EQ(sign.touched, 16 * (5 * kBytes + sign.busiest_worker));      // the busiest worker sends its message twice
 }
@@ -157,7 +157,7 @@ TEST(Measure, AWrongResultHasNoTimeOnAnyRank) {
 
 /// A skipped round leaves the previous result in place. The changing inputs must expose this.
 TEST(Measure, StaleDataAreFound) {
-  const Row row = altered_gossip("ring", 4 * 100'000, [](Operation& gossip, CaseFixture&, int64_t round, int slot) {
+  const Row row = altered_gossip("ring", 400'000, [](Operation& gossip, CaseFixture&, int64_t round, int slot) {
     if (round != 6) gossip.run(round, slot);  // on all ranks
   });
   EXPECT_EQ(row.status, Status::incorrect);
