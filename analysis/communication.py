@@ -21,6 +21,20 @@ from skewbench.results import stored
 RESULTS = ROOT / "results"
 RECORD = RESULTS / "timings/communication.csv"
 SIMULATION = RESULTS / "timings/simulation.csv"
+PEERS = RESULTS / "timings/osu_gloo.csv"
+PAIRS = {  # {label: our series, and the peer's}
+    "exchange / OSU, nonblocking": ("exchange/neighbours", "osu_ineighbor_alltoall"),
+    "exchange / OSU, blocking": ("exchange/neighbours", "osu_neighbor_alltoall"),
+    "all-reduce / OSU": ("all_reduce/auto", "osu_allreduce"),
+    "gossip / Gloo": ("gossip/auto", "gloo_gossip"),
+    "all-reduce / Gloo": ("all_reduce/auto", "gloo_all_reduce"),
+    "control: OSU with our thread level / OSU, nonblocking": (
+        "osu_ineighbor_alltoall/funneled",
+        "osu_ineighbor_alltoall",
+    ),
+    "control: `MPI_Allreduce` / OSU": ("all_reduce_library/auto", "osu_allreduce"),
+}
+PEER_SIZES = (4, 2**8, 2**12, 2**16, 2**20, 2**24)
 PLACES = {"one_host": "one host, 2 ranks", "four_hosts": "four emulated hosts, 1 Gbit/s"}
 TRANSPORTS = ("shared", "neighbours", "mpi", "baseline")
 METHODS = {"d_psgd": "gossip on a ring", "relaysgd": "RelaySGD on two trees", "all_reduce_sgd": "all-reduce"}
@@ -65,7 +79,20 @@ class SimulatedStep(typing.NamedTuple):
     revision: str
 
 
-Row = typing.TypeVar("Row", Timing, SimulatedStep)
+class PeerTiming(typing.NamedTuple):
+    """The mean time of one call on two ranks, by skewbench, OSU or Gloo."""
+
+    turn: int
+    series: str  # our OPERATION/TRANSPORT, a program of OSU, or gloo_OPERATION
+    vector_bytes: int
+    seconds: float
+    version: str
+    cpu: str
+    cores: int
+    mpi: str
+
+
+Row = typing.TypeVar("Row", Timing, SimulatedStep, PeerTiming)
 
 
 def read(path: Path = RECORD, row_type: type[Row] = Timing) -> list[Row]:
@@ -73,6 +100,12 @@ def read(path: Path = RECORD, row_type: type[Row] = Timing) -> list[Row]:
     kinds = typing.get_type_hints(row_type)
     with open(path, newline="", encoding="utf-8") as file:
         return [row_type(*(kind(row[name]) for name, kind in kinds.items())) for row in csv.DictReader(file)]
+
+
+def write(path: Path, rows: list[Row]) -> None:
+    """Replaces a record."""
+    with open(path, "w", newline="", encoding="utf-8") as file:
+        csv.writer(file, lineterminator="\n").writerows([rows[0]._fields, *rows])
 
 
 def select(rows: list[Row], **wanted: object) -> list[Row]:
@@ -87,6 +120,21 @@ def break_even(plain: Timing, coded: Timing) -> float:
     """
     extra_seconds = (coded.seconds - plain.seconds) / coded.workers
     return codec_costs.break_even(plain.payload_bytes - coded.payload_bytes, extra_seconds)
+
+
+def peer_ratio(rows: list[PeerTiming], ours: str, theirs: str, size: int) -> float:
+    """Returns our time over the peer's in the same turn, as the median over the turns."""
+    peer = {row.turn: row.seconds for row in select(rows, series=theirs, vector_bytes=size)}
+    return statistics.median(row.seconds / peer[row.turn] for row in select(rows, series=ours, vector_bytes=size))
+
+
+def peers_table(rows: list[PeerTiming], sizes: tuple[int, ...] = PEER_SIZES) -> layout.Block:
+    """Returns our times over those of OSU and Gloo."""
+    table = []
+    for label, pair in PAIRS.items():
+        ratios = [peer_ratio(rows, *pair, size) for size in sizes]
+        table.append([label, *(f"{ratio:.2f}" if ratio >= 0.1 else f"{ratio:.2g}" for ratio in ratios)])
+    return layout.Block("", ["our time / theirs", *map(size_text, sizes)], table, 1)
 
 
 def transports_table(rows: list[Timing]) -> layout.Block:
@@ -210,11 +258,16 @@ def draw_figure(rows: list[Timing], folder: Path = RESULTS / "summaries") -> Non
 
 
 @click.command()
-@click.argument("what", type=click.Choice([*TABLES, "accuracy", "simulated", "figure"]))
+@click.argument("what", type=click.Choice([*TABLES, "peers", "peers-all-sizes", "accuracy", "simulated", "figure"]))
 def main(what: str) -> None:
     """Print a table of the pages on communication and codecs, or redraw the figure."""
     if what == "figure":
         draw_figure(read())
+    elif what == "peers":
+        layout.show(peers_table(read(PEERS, PeerTiming)), format="markdown")
+    elif what == "peers-all-sizes":
+        rows = read(PEERS, PeerTiming)
+        layout.show(peers_table(rows, tuple(sorted({row.vector_bytes for row in rows}))), format="markdown")
     elif what == "accuracy":
         layout.show(accuracy_table(), format="markdown")
     elif what == "simulated":

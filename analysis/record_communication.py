@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import csv
+import functools
 import sys
 import tempfile
 from pathlib import Path
@@ -26,8 +26,10 @@ CODECS = (
 )
 MANY_RANKS = "--sizes 256K --transports auto --iterations 5"
 ON_GRAPHS = (
-    "--operations gossip,gossip:int4 --topologies social_network",
-    "--operations relay_sum --topologies binary_tree,social_network_tree",
+    ("social_network", "gossip"),
+    ("social_network", "gossip:int4"),
+    ("binary_tree", "relay_sum"),
+    ("social_network_tree", "relay_sum"),
 )
 ALL_REDUCES = "--operations all_reduce,all_reduce:bf16,all_reduce:int8,all_reduce:bf16:group=8,all_reduce:int8:group=8"
 TOPOLOGIES = {"d_psgd": "ring", "relaysgd": "double_binary_trees", "all_reduce_sgd": "complete"}
@@ -46,7 +48,7 @@ def run_program(launcher: mpi_launcher.Launcher, name: str, options: str, ranks:
         raise Error(f"{name} {options} ended with exit code {code}")
 
 
-def _environment_columns(facts: dict) -> dict:
+def environment_columns(facts: dict) -> dict:
     """Returns the columns that describe the program and the machine, from a result's attributes."""
     revision = facts["git_revision"][:7]
     if facts["git_dirty"] == "yes":
@@ -59,15 +61,22 @@ def _environment_columns(facts: dict) -> dict:
     }
 
 
-def time_rounds(part: str, launcher: mpi_launcher.Launcher, ranks: int, options: str) -> list[Timing]:
-    """Returns the rows of one call of comm_bench."""
+def bench_result(launcher: mpi_launcher.Launcher, ranks: int, options: str) -> comm_results.CommResult:
+    """Returns the result of one call of comm_bench. Raises Error unless every row has times."""
     with tempfile.TemporaryDirectory() as folder:
         run_program(launcher, "comm_bench", options, ranks, Path(folder, "rows"))
         result = comm_results.read(Path(folder, "rows.h5"))
-    timings = []
     for row in result.rows:
         if not comm_results.has_times(row):  # emulated hosts share cores, so their rows are NOISY
             raise Error(f"{row['case']} is {row['verdict']}: {row['reason']}")
+    return result
+
+
+def time_rounds(part: str, launcher: mpi_launcher.Launcher, ranks: int, options: str) -> list[Timing]:
+    """Returns the rows of one call of comm_bench."""
+    result = bench_result(launcher, ranks, options)
+    timings = []
+    for row in result.rows:
         timing = Timing(
             part=part,
             operation=row["operation"],
@@ -80,7 +89,7 @@ def time_rounds(part: str, launcher: mpi_launcher.Launcher, ranks: int, options:
             payload_bytes=row["payload_bytes"] // row["workers"],
             wire_bytes=row["wire_bytes"],
             host_bytes=int(row["busiest_host_bytes"]),
-            **_environment_columns(result.facts),
+            **environment_columns(result.facts),
         )
         timings.append(timing)
     return timings
@@ -107,43 +116,62 @@ def time_steps(launcher: mpi_launcher.Launcher, algorithm: str, workers: int) ->
         payload_bytes=round(result.rows["payload_bytes"][-1].mean() / steps[-1]),
         wire_bytes=round(result.rows["wire_bytes"][-1].sum() / steps[-1]),
         host_bytes=0,
-        **_environment_columns(result.environment),
+        **environment_columns(result.environment),
     )
 
 
-def measure() -> list[Timing]:
-    """Returns all rows of the record. Raises Error."""
-    bench = paths.program("comm_bench")
-    with hosts.Hosts(4, rate="1gbit") as cluster:
-        launcher = cluster.launcher(bench)
-        rows = time_rounds("four_hosts", launcher, 4, FOUR_HOSTS)
-        rows += time_rounds("codecs_on_four_hosts", launcher, 4, f"--workers 4 {CODECS}")
-        cluster.limit("100mbit")  # slow, because 32 ranks share the cores
-        launcher = cluster.launcher(bench, ranks_per_host=8)
-        for options in ON_GRAPHS:
-            rows += time_rounds("many_ranks", launcher, 32, f"{options} {MANY_RANKS} --reorder-ranks off")
-            rows += time_rounds("many_ranks_reordered", launcher, 32, f"{options} {MANY_RANKS}")
-        rows += time_rounds("all_reduces", launcher, 32, f"{ALL_REDUCES} {MANY_RANKS}")
-        cluster.limit("10mbit")
-        rows += time_rounds("all_reduces_on_slow_links", launcher, 32, f"{ALL_REDUCES} {MANY_RANKS}")
-    launcher = mpi_launcher.find_launcher(bench)
-    rows += time_rounds("one_host", launcher, 2, ONE_HOST)
-    rows += time_rounds("codecs", launcher, 1, f"--workers 8 {CODECS}")
-    for algorithm in TOPOLOGIES:
-        rows += [time_steps(launcher, algorithm, workers) for workers in WORKERS]
-    return rows
+def on_one_host(part: str, ranks: int, options: str) -> list[Timing]:
+    return time_rounds(part, mpi_launcher.find_launcher(paths.program("comm_bench")), ranks, options)
+
+
+def on_four_hosts(part: str, rate: str, options: str, ranks_per_host: int = 8) -> list[Timing]:
+    with hosts.Hosts(4, rate=rate) as cluster:
+        launcher = cluster.launcher(paths.program("comm_bench"), ranks_per_host)
+        return time_rounds(part, launcher, 4 * ranks_per_host, options)
+
+
+def on_graphs(part: str, transport: str, reorder: str) -> list[Timing]:
+    cases = [f"--case {graph}/n32/r32/host/{transport}/{operation}/256K" for graph, operation in ON_GRAPHS]
+    rate = "100mbit"  # slow, because 32 ranks share the cores
+    return on_four_hosts(part, rate, f"{' '.join(cases)} --iterations 5 --reorder-ranks {reorder}")
+
+
+def all_steps(_part: str) -> list[Timing]:
+    launcher = mpi_launcher.find_launcher(paths.program("train"))
+    return [time_steps(launcher, algorithm, workers) for algorithm in TOPOLOGIES for workers in WORKERS]
+
+
+PARTS = {  # each is called with its name
+    "four_hosts": functools.partial(on_four_hosts, rate="1gbit", options=FOUR_HOSTS, ranks_per_host=1),
+    "codecs_on_four_hosts": functools.partial(
+        on_four_hosts, rate="1gbit", options=f"--workers 4 {CODECS}", ranks_per_host=1
+    ),
+    "many_ranks": functools.partial(on_graphs, transport="neighbours", reorder="off"),
+    "many_ranks_reordered": functools.partial(on_graphs, transport="neighbours", reorder="on"),
+    "many_ranks_default": functools.partial(on_graphs, transport="auto", reorder="on"),
+    "all_reduces": functools.partial(on_four_hosts, rate="100mbit", options=f"{ALL_REDUCES} {MANY_RANKS}"),
+    "all_reduces_on_slow_links": functools.partial(on_four_hosts, rate="10mbit", options=f"{ALL_REDUCES} {MANY_RANKS}"),
+    "one_host": functools.partial(on_one_host, ranks=2, options=ONE_HOST),
+    "codecs": functools.partial(on_one_host, ranks=1, options=f"--workers 8 {CODECS}"),
+    "steps": all_steps,
+}
 
 
 @click.command()
-def main() -> None:
-    """Rewrite the record of results/summaries/communication.md. Needs root and about six minutes."""
+@click.argument("parts", nargs=-1, type=click.Choice(list(PARTS)), metavar="[PART]...")
+def main(parts: tuple[str, ...]) -> None:
+    """Rewrite the record of results/summaries/communication.md. Needs root and about six minutes.
+
+    With values of the record's column `part`, it replaces only those rows.
+    """
     cleanup.catch_signals()  # exits through foreground.run(), which ends the ranks
+    stored, rows = communication.read(), []
     try:
-        rows = measure()
+        for part, measure in PARTS.items():
+            rows += measure(part) if part in parts or not parts else communication.select(stored, part=part)
     except Error as error:
         sys.exit(f"record_communication: {error}")
-    with open(communication.RECORD, "w", newline="", encoding="utf-8") as file:
-        csv.writer(file, lineterminator="\n").writerows([Timing._fields, *rows])
+    communication.write(communication.RECORD, rows)
     communication.draw_figure(rows)
 
 
