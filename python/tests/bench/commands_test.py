@@ -230,7 +230,7 @@ def submit(cli, tmp_path):
     [
         ("comm --nodes 8 --sizes banana", "banana"),
         ("comm --operations gosip --dry-run", "did you mean 'gossip'"),
-        ("comm --second 1", "not expected"),
+        ("comm --second 1", "unknown option '--second'"),
         ("comm --nodes 8 --topologies social_network --workers 64", "32"),
         ("kernels --models lenet --only nothing --place host", "no row matches"),
         ("train --only training --ranks 1", "at least 2 ranks"),
