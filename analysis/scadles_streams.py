@@ -1,4 +1,4 @@
-"""ScaDLES's Figs. 6 and 9 beside our stored runs: the tables of results/summaries/scadles.md."""
+"""ScaDLES's Figs. 6 and 9 and Tables II and IV beside our stored runs, for results/summaries/scadles.md."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from skewbench.results import stored
 from skewbench.results.run import Run
 
 PUBLISHED = published.PUBLISHED / "scadles_streams.csv"
+PUBLISHED_TABLES = published.PUBLISHED / "scadles_tables.csv"
 RATES = {  # samples per second of each worker, as in the sweep file
     "S1": "50,38,12,36,34,13,82,40",
     "S1'": "92,38,62,42,48,88,90,22,44,28",
@@ -26,6 +27,10 @@ INJECTIONS = {  # the paper's alpha and beta: our algorithm, as results spell it
     "0.05": "scadles:sharers=0.05,shared=0.05",
 }
 BYTES_PER_KB = 1024  # the paper counts 3 KB for an image of 3,072 bytes
+GB_PER_SAMPLE = 3 / BYTES_PER_KB**2
+STEP_SECONDS = {"ResNet-152": 1.2, "VGG-19": 1.6}  # published, for a batch of 64
+SAMPLE_SECONDS = {"ResNet-152": 0.003, "VGG-19": 0.004}  # the computing part of that step, as in the sweep file
+FASTEST = {"S1": "82", "S1'": "92", "S2": "494", "S2'": "300"}  # samples per second
 
 
 def published_value(**wanted: str) -> float:
@@ -102,13 +107,62 @@ def figure9(runs: list[Run]) -> layout.Block:
     )
 
 
+def published_buffer(**wanted: str) -> float:
+    """Returns the value of a row of Table II or IV."""
+    return float(published.select(published.read_csv(PUBLISHED_TABLES), wanted, PUBLISHED_TABLES.name)["value"])
+
+
+def buffered(runs: list[Run], algorithm: str, rate: str, sample_seconds: float) -> dict[int, float]:
+    """Returns {step: samples in a worker's buffer}. Raises Error if there is no such run."""
+    wanted = {"algorithm": algorithm, "stream": rate, "sample-time": f"{sample_seconds:g}"}
+    for run in runs:
+        if wanted.items() <= run.config.items():
+            return dict(zip(run.rows["step"], run.recorded_means()["buffered_samples"]))
+    raise Error(f"there is no run with {wanted} in results/stored/scadles-buffers.csv")
+
+
+def table2(runs: list[Run]) -> layout.Block:
+    """Returns the buffers of the baseline. The paper's formula does not subtract the samples that a worker has used."""
+    rows = []
+    for model, seconds in STEP_SECONDS.items():
+        for rate in ("100", "600"):
+            samples = buffered(runs, "all_reduce_sgd", rate, seconds / 64)
+            for steps in (1_000, 10_000, 100_000):
+                setting = f"t_iter={seconds}s; T={steps}; batch=64"
+                theirs = published_buffer(table="Table II", skew_value=f"{rate} img/s", hyperparams=setting)
+                sizes = [theirs, samples[steps] * GB_PER_SAMPLE, (samples[steps] + 64 * steps) * GB_PER_SAMPLE]
+                rows.append([model, rate, f"{steps:,}", *(f"{size:.2f}" for size in sizes)])
+    header = ["model", "samples per second", "steps", "published", "ours", "ours with the used samples"]
+    return layout.Block("GB in a buffer without truncation", header, rows, labels=3)
+
+
+def table4(runs: list[Run]) -> layout.Block:
+    """Returns the truncated buffers of ScaDLES, which do not depend on the length of a run."""
+    rows = []
+    for stream, rate in FASTEST.items():
+        for model, seconds in SAMPLE_SECONDS.items():
+            theirs = published_buffer(table="Table IV", algorithm="truncation", skew_value=stream, model=model)
+            *_, ours = buffered(runs, "scadles:buffer=truncated", rate, seconds).values()
+            rows.append([stream, model, f"{theirs:,.0f}", f"{ours:,.0f}", f"{ours / theirs:.2f}"])
+    header = ["stream", "model", "published", "ours, on the fastest stream", "ratio"]
+    return layout.Block("Samples in a truncated buffer", header, rows, labels=2)
+
+
+COMPARISONS = {  # by the paper's number: the sweep, and its table
+    "6": ("scadles-streams", figure6),
+    "9": ("scadles-streams", figure9),
+    "II": ("scadles-buffers", table2),
+    "IV": ("scadles-buffers", table4),
+}
+
+
 @click.command()
-@click.argument("figure", type=click.Choice(["6", "9"]))
-def main(figure: str) -> None:
-    """Print the table for a figure of the paper, as Markdown."""
-    outcomes = stored.outcomes("scadles-streams").values()
-    runs = [outcome.run for outcome in outcomes]
-    block = figure6(runs) if figure == "6" else figure9(runs)
+@click.argument("number", type=click.Choice(list(COMPARISONS)))
+def main(number: str) -> None:
+    """Print our values beside a figure or table of the paper, as Markdown."""
+    sweep, compare = COMPARISONS[number]
+    outcomes = stored.outcomes(sweep).values()
+    block = compare([outcome.run for outcome in outcomes])
     block.notes += stored.notes(outcomes)
     layout.show(block, format="markdown")
 
