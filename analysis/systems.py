@@ -37,6 +37,15 @@ def cost(sweep: str, metric: str, **options: str) -> float:
     return math.exp(np.log(values(sweep, metric, **options)).mean())
 
 
+def factor_text(baseline: float, own: float) -> str:
+    """Returns the ratio of two costs as a cell of a table."""
+    if math.isinf(baseline) or math.isinf(own):
+        return "missed"
+    factor = round(baseline / own, 2)
+    decimals = 0 if factor >= 10 else 1 if factor >= 1 else 2
+    return f"{baseline / own:.{decimals}f}x"
+
+
 # --- SkewScout ---
 
 SKEWS = (20, 60, 100)
@@ -132,18 +141,19 @@ UPLOADS = {  # by codec
 
 
 class Model(NamedTuple):
-    """A model on CIFAR-10, and the sweep that has its runs."""
+    """A model on CIFAR-10, and the sweeps that have its runs."""
 
     parameters: int
-    sweep: str
+    sweep: str  # a name, or a pattern of names
 
 
 MODELS = {
     "logistic": Model(30_730, "data_quantization"),
     "mlp": Model(394_634, "data_quantization"),
     "vgg11_half": Model(2_310_186, "quantised_data"),
-    "resnet18": Model(11_173_962, "quantised_resnet"),
+    "resnet18": Model(11_173_962, "quantised_resnet*"),
 }
+RESNET_TARGETS = range(20, 38)  # up to the highest that all runs reach
 
 
 def has_run(model: str, codec: str) -> bool:
@@ -178,6 +188,26 @@ def upload_table() -> layout.Block:
     return layout.Block("A worker's upload until an accuracy on CIFAR-10, the median of the seeds", header, rows)
 
 
+def upload_factors_table() -> layout.Block:
+    """Returns the factors on ResNet-18 at some targets, and their range over all targets."""
+
+    def sent(codec: str, target: int) -> float:
+        return cost(MODELS["resnet18"].sweep, f"payload_up@{target}", codec=codec)
+
+    shown = (20, 25, 30, 35)
+    rows = []
+    for codec, name in reversed(UPLOADS.items()):
+        if codec == "none":
+            continue
+        costs = {target: (sent(codec, target), sent("none", target)) for target in RESNET_TARGETS}
+        least, *_, most = sorted(costs.values(), key=lambda pair: pair[0] / pair[1])
+        extremes = f"{factor_text(*least)} to {factor_text(*most)}"
+        rows.append([name, *(factor_text(*costs[target]) for target in shown), extremes])
+    every = f"every target from {RESNET_TARGETS[0]} to {RESNET_TARGETS[-1]} %"
+    header = ["gradients", *(f"{target} %" for target in shown), every]
+    return layout.Block("Upload of gradients over that of samples, until ResNet-18 reaches an accuracy", header, rows)
+
+
 def draw_upload(path: Path) -> None:
     """Draws the upload against the size of the model."""
     figure, (axis,), _ = figure_style.panels(1, "parameters (millions)", width=4.4, height=2.8)
@@ -200,15 +230,49 @@ def draw_upload(path: Path) -> None:
 # --- ScaDLES ---
 
 SCADLES = "scadles:buffer=truncated"
-STREAMS = {"S1": "50,", "S1'": "92,", "S2": "uniform300", "S2'": "270,"}  # how the option begins
-ON_STREAMS = {
-    "waiting for 64 samples": {"algorithm": ALL_REDUCE, "batch": "64"},
-    "waiting for 12 samples": {"algorithm": ALL_REDUCE, "batch": "12"},
-    "ScaDLES": {"algorithm": SCADLES},
+COMPRESSED = f"{SCADLES},delta=0.3"  # as published
+
+
+class Stream(NamedTuple):
+    """The rates of the 16 workers, and the sweep that has their runs."""
+
+    rates: str
+    sweep: str
+    description: str
+
+
+STREAMS = {
+    "S1": Stream("50,38,12,36,34,13,82,40,50,38,12,36,34,13,82,40", "stream_controls", "12 to 82"),
+    "S1'": Stream("92,38,62,42,48,88,90,22,44,28,92,38,62,42,48,88", "stream_controls", "22 to 92"),
+    "equal": Stream("38", "stream_controls", "38"),
+    "S2": Stream("uniform300", "streams", "106 to 494"),
+    "S2'": Stream("270,218,300,246,232,284,284,236,274,228,270,218,300,246,232,284", "streams", "218 to 300"),
+}
+FULL_BATCH = {"algorithm": ALL_REDUCE, "batch": "64"}
+TRUNCATED = {"algorithm": SCADLES}
+SPEED_UPS = [  # the streams, a label, and the options of the baseline and of ScaDLES
+    ("S1", "against batches of 64", FULL_BATCH, TRUNCATED),
+    ("S1", "against batches of 12", {"batch": "12", "lr": "0.1"}, TRUNCATED),
+    ("equal", "against batches of 64", FULL_BATCH, TRUNCATED),
+    ("S1'", "against batches of 64", FULL_BATCH, TRUNCATED),
+    ("S1'", "against batches of 24", {"batch": "24"}, TRUNCATED),
+    ("S1'", "with the published compression, against batches of 64", FULL_BATCH, {"algorithm": COMPRESSED}),
+    ("S2", "against batches of 64", FULL_BATCH, TRUNCATED),
+    ("S2'", "against batches of 64", FULL_BATCH, TRUNCATED),
+]
+SPLITS = {
+    "sorted by label, hardest class on a slow worker": {"skew": "label:100", "shard-order": "sequential"},
+    "sorted by label, shards in random order": {"skew": "label:100", "shard-order": "random"},
+    "Dirichlet α = 0.1": {"skew": "dirichlet:0.1"},
+}
+WITH_SKEW = {
+    "batches of 12": ALL_REDUCE,
+    "ScaDLES": SCADLES,
+    "ScaDLES with data injection": f"{SCADLES},sharers=0.25,shared=0.25",
 }
 COMPRESSIONS = {
     "dense": (SCADLES, 1),
-    "top-10 %, as published": (f"{SCADLES},delta=0.3", 0.1),
+    "top-10 %, as published": (COMPRESSED, 0.1),
     "top-3 %, with error feedback": (f"{SCADLES},delta=0.3,share=0.03,form=code", 0.03),
 }
 INJECTIONS = {
@@ -218,38 +282,60 @@ INJECTIONS = {
 }
 
 
-def on_stream(stream: str, metric: str, options: dict[str, str]) -> float:
-    """Returns a method's cost() on one of the paper's streams."""
-    known = (run.config["stream"] for run in stored.runs("streams"))
-    return cost("streams", metric, stream=next(each for each in known if each.startswith(STREAMS[stream])), **options)
+def seconds_until(target: int, stream: str, options: dict[str, str]) -> float:
+    """Returns the simulated seconds of a method until an accuracy, as cost() does."""
+    return cost(STREAMS[stream].sweep, f"virtual_seconds@{target}", stream=STREAMS[stream].rates, **options)
 
 
 def streams_table() -> layout.Block:
-    """Returns the seconds to the target."""
+    """Returns the speed-ups at several targets. From 85 % on, most methods miss the target on some seed."""
+    targets = (75, 80, 83, 84)
     rows = []
-    for name, options in ON_STREAMS.items():
-        rows.append([name, *(f"{on_stream(stream, 'virtual_seconds@83', options):.0f}" for stream in STREAMS)])
-    return layout.Block("Simulated seconds until 83 %", ["method", *STREAMS], rows)
+    for stream, name, baseline, own in SPEED_UPS:
+        factors = [factor_text(seconds_until(at, stream, baseline), seconds_until(at, stream, own)) for at in targets]
+        rows.append([stream, name, *factors])
+    header = ["streams", "comparison", *(f"{target} %" for target in targets)]
+    return layout.Block("Speed-up of ScaDLES until an accuracy", header, rows, labels=2)
 
 
 def buffers_table() -> layout.Block:
     """Returns the buffers at the end of the runs."""
-    methods = ON_STREAMS | {"ScaDLES without truncation": {"algorithm": "scadles"}}
-    rows = [[name, f"{on_stream('S1', 'buffered_samples', options):,.0f}"] for name, options in methods.items()]
+    methods = {
+        "waiting for 64 samples": FULL_BATCH,
+        "waiting for 12 samples": {"algorithm": ALL_REDUCE, "batch": "12"},
+        "ScaDLES": TRUNCATED,
+        "ScaDLES without truncation": {"algorithm": "scadles"},
+    }
+    rows = []
+    for name, options in methods.items():
+        rows.append([name, f"{cost('streams', 'buffered_samples', stream=STREAMS['S1'].rates, **options):,.0f}"])
     return layout.Block("Mean buffer size after 160 steps on S1", ["method", "samples"], rows)
+
+
+def skew_table() -> layout.Block:
+    """Returns the accuracy over all classes, and the mean and the range of the seeds on the worst class."""
+    rows = []
+    for name, split in SPLITS.items():
+        for method, algorithm in WITH_SKEW.items():
+            overall = accuracy("streams_with_skew", algorithm=algorithm, **split)
+            worst = values("streams_with_skew", "worst_class", algorithm=algorithm, **split)
+            rows.append(
+                [name, method, f"{overall:.1f}", f"{worst.mean():.0f} ({worst.min():.0f} to {worst.max():.0f})"]
+            )
+    header = ["split", "method", "all classes", "worst class (range of the seeds)"]
+    return layout.Block("Accuracy in % after 201 simulated seconds on S1", header, rows, labels=2)
 
 
 def draw_streams(path: Path) -> None:
     """Draws the seconds to the target as bars."""
-    figure, (axis,), _ = figure_style.panels(1, width=5, height=2.4)
+    figure, (axis,), _ = figure_style.panels(1, width=5.4, height=2.4)
     places = np.arange(len(STREAMS))
-    for shift, hatch, (name, options) in zip((-0.27, 0, 0.27), ("", "///", ""), ON_STREAMS.items()):
-        colour = algorithm_colour(options["algorithm"])
-        seconds = [on_stream(stream, "virtual_seconds@83", options) for stream in STREAMS]
-        bars = axis.bar(places + shift, seconds, 0.25, color=colour, hatch=hatch, edgecolor="white", label=name)
+    for shift, name, options in ((-0.19, "waiting for batches of 64", FULL_BATCH), (0.19, "ScaDLES", TRUNCATED)):
+        seconds = [seconds_until(83, stream, options) for stream in STREAMS]
+        bars = axis.bar(places + shift, seconds, 0.36, color=algorithm_colour(options["algorithm"]), label=name)
         axis.bar_label(bars, fmt="%.0f")
-    axis.set_xticks(places, [f"{stream}, {'slow' if '1' in stream else 'fast'}" for stream in STREAMS])
-    axis.set(title="Simulated seconds until 83 % accuracy", xlabel="stream")
+    axis.set_xticks(places, [f"{name}\n{stream.description}" for name, stream in STREAMS.items()])
+    axis.set(title="Simulated seconds until 83 % accuracy", xlabel="streams, and their samples per second")
     axis.xaxis.grid(False)
     axis.legend()
     figure_style.save(figure, path)
@@ -285,7 +371,9 @@ def injection_table() -> layout.Block:
 TABLES = {
     "skewscout": skewscout_table,
     "upload": upload_table,
+    "upload-factors": upload_factors_table,
     "streams": streams_table,
+    "skew": skew_table,
     "buffers": buffers_table,
     "compression": compression_table,
     "injection": injection_table,
