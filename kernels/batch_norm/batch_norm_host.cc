@@ -1,4 +1,5 @@
-// Batch norm on the CPU. Processes one register of channels at a time, over all rows.
+// Batch norm on the CPU. Every pass takes a few rows at a time, and in those one register of channels after another.
+// So it streams through the arrays once, even if they exceed the cache.
 //
 // Numerics: rows are processed in chunks of kChunk.
 // A chunk sums d = x minus its first row in float, and chunks are merged in double (Chan, Golub & LeVeque, 1983).
@@ -12,6 +13,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <vector>
 
 namespace skewbench::batch_norm {
 namespace {
@@ -20,6 +22,7 @@ using lanes::load;
 using lanes::store;
 
 constexpr int64_t kChunk = 64;  // rows
+constexpr int64_t kBand = 8;    // rows of an elementwise pass that share the loads of their coefficients
 constexpr int kChains = 4;      // independent sums: a fused multiply-add takes four cycles and two start per cycle
 
 /// N channels of a [rows, c] array; `at(i)` is row i.
@@ -28,6 +31,26 @@ struct Column {
   const float* first;
   int64_t c;
   SKEWBENCH_INLINE lanes::Float<N> at(int64_t i) const { return load<lanes::Float<N>>(first + i * c); }
+};
+
+/// Calls visit(begin, end, first channel, integral_constant<int, lanes>) for runs of kHeight rows.
+template <int64_t kHeight, class Visit>
+SKEWBENCH_INLINE void for_each_tile(int64_t rows, int64_t c, Visit visit) {
+  for (int64_t begin = 0; begin < rows; begin += kHeight)
+    lanes::for_each_block(c, [&](int64_t first, auto width) __attribute__((always_inline)) {
+      visit(begin, std::min(begin + kHeight, rows), first, width);
+    });
+}
+
+/// A value for each channel, initially 0.
+template <class T>
+class PerChannel {
+ public:
+  explicit PerChannel(int64_t c) : values_(static_cast<std::size_t>(c)) {}
+  T& operator[](int64_t channel) { return values_[static_cast<std::size_t>(channel)]; }
+
+ private:
+  std::vector<T> values_;
 };
 
 /// Calls add(row, a chain's sums) for the rows [begin, end), round-robin over kChains chains, then adds up the chains.
@@ -42,17 +65,16 @@ SKEWBENCH_INLINE void sum_rows(int64_t begin, int64_t end, lanes::Float<N>& firs
   second = (b[0] + b[1]) + (b[2] + b[3]);
 }
 
-template <int N>
 struct Statistics {
-  double mean[N] = {}, squares[N] = {};  // squares: sum of squared deviations from the mean
+  PerChannel<double> mean, squares;  // squares: sum of squared deviations from the mean
 };
 
-template <int N>
-Statistics<N> statistics(const Column<N>& x, int64_t rows) {
-  using Float = lanes::Float<N>;
-  Statistics<N> total;
-  for (int64_t begin = 0; begin < rows; begin += kChunk) {
-    const int64_t end = std::min(begin + kChunk, rows);
+Statistics statistics(const float* all, int64_t rows, int64_t c) {
+  Statistics total{PerChannel<double>(c), PerChannel<double>(c)};
+  for_each_tile<kChunk>(rows, c, [&](int64_t begin, int64_t end, int64_t first, auto width) {
+    constexpr int N = width;
+    using Float = lanes::Float<N>;
+    const Column<N> x{all + first, c};
     const Float shift = x.at(begin);
     Float sum, squares;
     sum_rows<N>(begin, end, sum, squares, [&](int64_t i, Float& s, Float& t) {
@@ -62,12 +84,15 @@ Statistics<N> statistics(const Column<N>& x, int64_t rows) {
     });
     const double count = double(end - begin), before = double(begin), weight = count / double(end),
                  both = before * weight;
+    double *const mean = &total.mean[first], *const all_squares = &total.squares[first];
+#pragma omp simd
     for (int j = 0; j < N; ++j) {
-      const double offset = double(sum[j]) / count, delta = double(shift[j]) + offset - total.mean[j];
-      total.squares[j] += std::max(double(squares[j]) - double(sum[j]) * offset, 0.0) + delta * delta * both;
-      total.mean[j] += delta * weight;
+      const double offset = double(sum[j]) / count, delta = double(shift[j]) + offset - mean[j];
+      const double centred = double(squares[j]) - double(sum[j]) * offset;
+      all_squares[j] += (centred < 0 ? 0 : centred) + delta * delta * both;
+      mean[j] += delta * weight;
     }
-  }
+  });
   return total;
 }
 
@@ -79,43 +104,52 @@ SKEWBENCH_INLINE Float after_relu(Float value) {
     return value;
 }
 
-/// y = (x - mean) * scale + shift for N channels.
-template <bool kRelu, int N>
-SKEWBENCH_INLINE void normalise(const Column<N>& x, int64_t rows, lanes::Float<N> mean, lanes::Float<N> scale,
-                                lanes::Float<N> shift, float* y) {
-  for (int64_t i = 0; i < rows; ++i) store(y + i * x.c, after_relu<kRelu>(lanes::fma(x.at(i) - mean, scale, shift)));
+/// y = (x - mean) * scale + shift
+template <bool kRelu>
+void normalise(const float* x, int64_t rows, int64_t c, const float* mean, const float* scale, const float* shift,
+               float* y) {
+  for_each_tile<kBand>(rows, c,
+                       [=](int64_t begin, int64_t end, int64_t first, auto width) __attribute__((always_inline)) {
+                         using Float = lanes::Float<width>;
+                         const Float centre = load<Float>(mean + first), factor = load<Float>(scale + first),
+                                     offset = load<Float>(shift + first);
+                         for (int64_t at = begin * c + first; at < end * c; at += c)
+                           store(y + at, after_relu<kRelu>(lanes::fma(load<Float>(x + at) - centre, factor, offset)));
+                       });
 }
 
 template <bool kRelu>
 void forward_training(const ForwardTraining& a) {
-  lanes::for_each_block(a.problem.c, [&](int64_t first, auto width) {
-    constexpr int N = width;
-    const Column<N> column{a.x + first, a.problem.c};
-    const Statistics<N> batch = statistics(column, a.rows);
-    lanes::Float<N> high, scale, shift;
-    for (int j = 0; j < N; ++j) {
-      const double batch_variance = batch.squares[j] / double(a.rows),
-                   factor = double(a.gamma[first + j]) / std::sqrt(batch_variance + a.problem.eps);
-      high[j] = float(batch.mean[j]);
-      scale[j] = float(factor);
-      shift[j] = float(double(a.beta[first + j]) - (batch.mean[j] - double(high[j])) * factor);
-      a.mean[first + j] = high[j];
-      a.variance[first + j] = float(batch_variance);
-    }
-    normalise<kRelu>(column, a.rows, high, scale, shift, a.y + first);
-  });
+  const int64_t c = a.problem.c;
+  Statistics batch = statistics(a.x, a.rows, c);
+  PerChannel<float> scale(c), shift(c);
+#pragma omp simd
+  for (int64_t j = 0; j < c; ++j) {
+    const double batch_variance = batch.squares[j] / double(a.rows),
+                 factor = double(a.gamma[j]) / std::sqrt(batch_variance + a.problem.eps);
+    const float high = float(batch.mean[j]);
+    scale[j] = float(factor);
+    shift[j] = float(double(a.beta[j]) - (batch.mean[j] - double(high)) * factor);
+    a.mean[j] = high;
+    a.variance[j] = float(batch_variance);
+  }
+  normalise<kRelu>(a.x, a.rows, c, a.mean, &scale[0], &shift[0], a.y);
 }
 
 template <bool kRelu>
 void forward_inference(const ForwardInference& a) {
-  lanes::for_each_block(a.problem.c, [&](int64_t first, auto width) {
-    constexpr int N = width;
-    lanes::Float<N> scale;
-    for (int j = 0; j < N; ++j)
-      scale[j] = float(double(a.gamma[first + j]) / std::sqrt(double(a.variance[first + j]) + a.problem.eps));
-    normalise<kRelu>(Column<N>{a.x + first, a.problem.c}, a.rows, load<lanes::Float<N>>(a.mean + first), scale,
-                     load<lanes::Float<N>>(a.beta + first), a.y + first);
-  });
+  PerChannel<float> scale(a.problem.c);
+  for (int64_t j = 0; j < a.problem.c; ++j)
+    scale[j] = float(double(a.gamma[j]) / std::sqrt(double(a.variance[j]) + a.problem.eps));
+  normalise<kRelu>(a.x, a.rows, a.problem.c, a.mean, &scale[0], a.beta, a.y);
+}
+
+template <bool kRelu, class Float>
+SKEWBENCH_INLINE Float masked_gradient(const float* y, const float* dy, int64_t at) {
+  if constexpr (kRelu)
+    return load<Float>(y + at) > 0.0f ? load<Float>(dy + at) : Float{};
+  else
+    return load<Float>(dy + at);
 }
 
 /// With g = dy where y > 0 (everywhere without relu) and d = x - mean:
@@ -124,49 +158,50 @@ template <bool kRelu>
 void backward(const Backward& args, const float* dy) {
   const int64_t rows = args.rows, c = args.problem.c;
   const bool batch_statistics = !args.frozen;
+  const float *const x = args.x, *const y = args.y, *const mean = args.mean;
   float* const dx = args.dx;
-  lanes::for_each_block(c, [&](int64_t first, auto width) {
+
+  PerChannel<double> sum(c), product(c);
+  for_each_tile<kChunk>(rows, c, [&](int64_t begin, int64_t end, int64_t first, auto width) {
     constexpr int N = width;
     using Float = lanes::Float<N>;
-    const Column<N> xs{args.x + first, c}, ys{args.y + first, c}, dys{dy + first, c};
-    const Float centre = load<Float>(args.mean + first);
-    auto gradient = [&](int64_t i) __attribute__((always_inline)) {
-      if constexpr (kRelu)
-        return ys.at(i) > 0.0f ? dys.at(i) : Float{};
-      else
-        return dys.at(i);
-    };
-
-    double sum[N] = {}, product[N] = {};
-    for (int64_t begin = 0; begin < rows; begin += kChunk) {
-      Float chunk_sum, chunk_product;
-      sum_rows<N>(begin, std::min(begin + kChunk, rows), chunk_sum, chunk_product, [&](int64_t i, Float& s, Float& t) {
-        const Float g = gradient(i);
-        s += g;
-        t = lanes::fma(g, xs.at(i) - centre, t);
-      });
-      for (int j = 0; j < N; ++j) {
-        sum[j] += double(chunk_sum[j]);
-        product[j] += double(chunk_product[j]);
-      }
-    }
-
-    Float a, b, e;
+    const Float centre = load<Float>(mean + first);
+    Float chunk_sum, chunk_product;
+    sum_rows<N>(begin, end, chunk_sum, chunk_product, [&](int64_t i, Float& s, Float& t) {
+      const Float g = masked_gradient<kRelu, Float>(y, dy, i * c + first);
+      s += g;
+      t = lanes::fma(g, load<Float>(x + i * c + first) - centre, t);
+    });
+#pragma omp simd
     for (int j = 0; j < N; ++j) {
-      const double rstd = 1 / std::sqrt(double(args.variance[first + j]) + args.problem.eps),
-                   scale = double(args.gamma[first + j]) * rstd;
-      a[j] = float(scale);
-      b[j] = batch_statistics ? float(-scale * rstd * rstd * product[j] / double(rows)) : 0.0f;
-      e[j] = batch_statistics ? float(-scale * sum[j] / double(rows)) : 0.0f;
-      args.dgamma[first + j] = float(product[j] * rstd);
-      args.dbeta[first + j] = float(sum[j]);
-    }
-    for (int64_t i = 0; i < rows; ++i) {
-      Float value = a * gradient(i);
-      if (batch_statistics) value = lanes::fma(a, gradient(i), lanes::fma(b, xs.at(i) - centre, e));
-      store(dx + first + i * c, value);
+      sum[first + j] += double(chunk_sum[j]);
+      product[first + j] += double(chunk_product[j]);
     }
   });
+
+  PerChannel<float> all_a(c), all_b(c), all_e(c);
+#pragma omp simd
+  for (int64_t j = 0; j < c; ++j) {
+    const double rstd = 1 / std::sqrt(double(args.variance[j]) + args.problem.eps),
+                 scale = double(args.gamma[j]) * rstd;
+    all_a[j] = float(scale);
+    all_b[j] = float(-scale * rstd * rstd * product[j] / double(rows));
+    all_e[j] = float(-scale * sum[j] / double(rows));
+    args.dgamma[j] = float(product[j] * rstd);
+    args.dbeta[j] = float(sum[j]);
+  }
+
+  const float *const as = &all_a[0], *const bs = &all_b[0], *const es = &all_e[0];
+  for_each_tile<kBand>(
+      rows, c, [=](int64_t begin, int64_t end, int64_t first, auto width) __attribute__((always_inline)) {
+        using Float = lanes::Float<width>;
+        const Float centre = load<Float>(mean + first), a = load<Float>(as + first), b = load<Float>(bs + first),
+                    e = load<Float>(es + first);
+        for (int64_t at = begin * c + first; at < end * c; at += c) {
+          const Float g = masked_gradient<kRelu, Float>(y, dy, at);
+          store(dx + at, batch_statistics ? lanes::fma(a, g, lanes::fma(b, load<Float>(x + at) - centre, e)) : a * g);
+        }
+      });
 }
 
 /// A separate pass that adds the residual and then applies the ReLU.
