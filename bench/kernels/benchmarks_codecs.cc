@@ -1,6 +1,9 @@
 // Benchmarks of the codecs, which must match the reference bit for bit. Those for gradients run only for batch size 1.
+#include <deque>
+
 #include "bench/kernels/operations.h"
 #include "kernels/quantize/image_levels.h"
+#include "kernels/quantize/low_precision.h"
 #include "kernels/quantize/scaled_sign.h"
 #include "kernels/quantize/sparse.h"
 #include "kernels/quantize/ternary.h"
@@ -63,6 +66,31 @@ void ternary_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
                  [](const TernaryEncode& a) { run_ref(TernaryScale{a.problem, a.x, writable(a.scale)}); });
 }
 
+// A worker encodes its vector, and adds the weighted messages of its neighbours to its own.
+template <low_precision::NumberType type>
+void low_precision_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
+  using low_precision::DecodeSum, low_precision::Encode;
+  if (n != 1) return;
+  const int64_t count = s.extent("count"), messages = s.extent("messages");
+  REQUIRE(messages > 0, "{} {}: messages must be at least 1", s.operation, s.name());
+  const low_precision::Encoding p(type, count, count);
+  benchmarks.add("encode",
+                 [=](Arrays& a) { return Encode{p, a.in("x", count), a.exact_out<uint32_t>("message", p.words())}; });
+  // DecodeSum does not own its list of messages.
+  const auto lists = std::make_shared<std::deque<std::vector<low_precision::WeightedMessage<float>>>>();
+  const auto decode_sum = [=](Arrays& a) {
+    auto& list = lists->emplace_back();
+    for (int64_t i = 0; i < messages; ++i)
+      list.push_back({a.in<uint32_t>("message", p.words()), 1.0f / static_cast<float>(i + 3)});
+    return DecodeSum{p, list, a.in("base", count), a.exact_out("out", count)};
+  };
+  benchmarks.add("decode_sum", decode_sum, [](const DecodeSum& a) {
+    const auto values = sawtooth<float>(a.encoding.count() + std::ssize(a.messages));
+    for (std::size_t i = 0; i < a.messages.size(); ++i)
+      run_ref(Encode{a.encoding, values.data() + i, writable(a.messages[i].words)});
+  });
+}
+
 void image_levels_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   const ImageLevels p{n * s.extent("count"), static_cast<int32_t>(s.extent("bits", INT32_MAX)), 0, 255,
                       Rounding::stochastic};
@@ -122,9 +150,15 @@ void sparse_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
 
 }  // namespace
 
-const BenchmarkTable kCodecBenchmarks = {{"qsgd", qsgd_benchmarks},       {"scaled_sign", scaled_sign_benchmarks},
-                                         {"ternary", ternary_benchmarks}, {"image_levels", image_levels_benchmarks},
-                                         {"top_k", top_k_benchmarks},     {"random_k", random_k_benchmarks},
-                                         {"sparse", sparse_benchmarks}};
+const BenchmarkTable kCodecBenchmarks = {{"qsgd", qsgd_benchmarks},
+                                         {"scaled_sign", scaled_sign_benchmarks},
+                                         {"ternary", ternary_benchmarks},
+                                         {"image_levels", image_levels_benchmarks},
+                                         {"top_k", top_k_benchmarks},
+                                         {"random_k", random_k_benchmarks},
+                                         {"sparse", sparse_benchmarks},
+                                         {"bf16", low_precision_benchmarks<low_precision::NumberType::bf16>},
+                                         {"int8", low_precision_benchmarks<low_precision::NumberType::int8>},
+                                         {"int4", low_precision_benchmarks<low_precision::NumberType::int4>}};
 
 }  // namespace skewbench::bench_kernels
