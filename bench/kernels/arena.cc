@@ -9,8 +9,6 @@
 namespace skewbench::bench_kernels {
 namespace {
 
-constexpr int64_t kArrayAlignment = 256;  // the same as cudaMalloc
-
 std::span<const float> as_floats(const std::vector<std::byte>& bytes) {
   return {reinterpret_cast<const float*>(bytes.data()), bytes.size() / sizeof(float)};
 }
@@ -108,16 +106,21 @@ void Arena::reset() {
 }
 
 std::string Arena::check() const {
-  for (std::size_t i = 0; i < bench_.arrays.size(); ++i) {
-    const Array& array = bench_.arrays[i];
+  return compare_arrays(bench_, variant_,
+                        [&](int array, int64_t bytes) { return get(sets_[0].at<void>(array), bytes); });
+}
+
+std::string compare_arrays(const Benchmark& bench, const Variant& variant, const ReadArray& read) {
+  for (std::size_t i = 0; i < bench.arrays.size(); ++i) {
+    const Array& array = bench.arrays[i];
     if (!array.is_checked || array.bytes == 0) continue;
-    const std::vector<std::byte> got = get(sets_[0].at<void>(static_cast<int>(i)), array.bytes);
+    const std::vector<std::byte> got = read(static_cast<int>(i), array.bytes);
     if (!array.is_written) {
       if (!array.before.empty() && got != array.before)
         return fmt::format("{} is an input and was overwritten", array.name);
       continue;
     }
-    const double tolerance = std::max(array.tolerance * variant_.tolerance_factor, variant_.min_tolerance);
+    const double tolerance = std::max(array.tolerance * variant.tolerance_factor, variant.min_tolerance);
     if (const std::string difference = compare_array(array, got, tolerance); !difference.empty()) return difference;
   }
   return "";

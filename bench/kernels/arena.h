@@ -9,6 +9,8 @@
 
 namespace skewbench::bench_kernels {
 
+inline constexpr int64_t kArrayAlignment = 256;  ///< the same as cudaMalloc
+
 class Arena {
  public:
   /// Allocates and initialises `copies` sets of the arrays. benchmark.fill() must have run. Throws if memory runs out.
@@ -42,5 +44,9 @@ int cold_copies(const Benchmark& bench, int64_t cache_bytes);
 
 /// Returns "" if `got` matches array.want, and otherwise describes the difference. NaN never matches.
 std::string compare_array(const Array& array, const std::vector<std::byte>& got, double tolerance);
+
+/// Returns "" if a variant's outputs match the reference and its inputs are untouched, or else the first difference.
+using ReadArray = std::function<std::vector<std::byte>(int array, int64_t bytes)>;
+std::string compare_arrays(const Benchmark& bench, const Variant& variant, const ReadArray& read);
 
 }  // namespace skewbench::bench_kernels

@@ -29,22 +29,23 @@
 #include "bench/harness/environment.h"
 #include "bench/kernels/operations.h"
 #include "bench/kernels/peaks.h"
+#include "bench/kernels/pytorch.h"
 #include "bench/kernels/runner.h"
 #include "kernels/products/dnnl_version.h"
 
 namespace skewbench::bench_kernels {
 namespace {
 
-/// The shapes below the current folder, or else those of the clone or installation that holds this program.
-std::string default_shapes() {
-  const std::filesystem::path folder = "bench/kernels/shapes";
+/// Returns this folder below the current one, or else in the clone or installation that holds this program.
+std::string own_folder(const std::filesystem::path& folder) {
   std::error_code ignored;
   if (std::filesystem::exists(folder, ignored)) return folder;
   return (std::filesystem::read_symlink("/proc/self/exe", ignored) / "../../.." / folder).lexically_normal();
 }
 
 struct CommandLine {
-  std::string shapes = default_shapes(), place = "all", cache = "all", out;
+  std::string shapes = own_folder("bench/kernels/shapes"), package = own_folder("python/skewbench");
+  std::string place = "all", cache = "all", out;
   std::vector<std::string> models;
   std::vector<int64_t> batches = {1, 8, 32, 128};
   RunOptions run;
@@ -115,6 +116,7 @@ void describe(CLI::App& app, CommandLine& line) {
   app.add_option("--out", line.out, "Write OUT.jsonl, OUT.csv and OUT.h5");
   app.add_flag("--needs-gpu", line.needs_gpu, "Fail if there is no GPU");
   app.add_flag("--list,--benchmark_list_tests", line.is_list, "Print the row names and exit");
+  app.add_option("--package", line.package)->group("");  // the folder of the Python package
   app.add_option("--check", line.checked_ranks)->check(CLI::Range(1, 1))->group("");
 }
 
@@ -126,12 +128,13 @@ std::string why_no_gpu() {
 }
 
 harness::Columns result_attributes(const Peaks& host, const Peaks& on_device, const std::string& device_name,
-                                   const std::string& argv) {
+                                   const std::string& pytorch_version, const std::string& argv) {
   const auto cores = static_cast<int>(sysconf(_SC_NPROCESSORS_ONLN));
   harness::Columns attributes;
   for (auto& [name, text] : harness::describe_environment({1, cores, false, {host_name()}}, argv))
     attributes.emplace_back(name, text);
   attributes.emplace_back("onednn", dnnl_support::onednn_version());
+  attributes.emplace_back("pytorch", pytorch_version);
   attributes.emplace_back("instruction_set", dnnl_support::instruction_set());
   attributes.insert(attributes.end(), {{"device", device_name},
                                        {"host_peak_bytes_per_second", host.bytes_per_second},
@@ -210,8 +213,15 @@ int run(CommandLine line, const std::string& argv) {
     for (const std::string& name : runner.names()) fmt::print("{}\n", name);
     return 0;
   }
-  if (!line.out.empty()) results.emplace(line.out, result_attributes(host, on_device, device_name, argv));
+  const auto is_pytorch = [](const std::string& name) { return name.find("/pytorch") != std::string::npos; };
+  const auto python =
+      std::ranges::any_of(runner.names(), is_pytorch) ? pytorch::start(line.package) : pytorch::Status{};
+  if (!line.out.empty())
+    results.emplace(line.out, result_attributes(host, on_device, device_name, python.version, argv));
   print_peaks(line, host, on_device, device_name);
+  fmt::print("# libraries: oneDNN {}{}{}\n", dnnl_support::onednn_version(), python.version.empty() ? "" : ", PyTorch ",
+             python.version);
+  if (!python.error.empty()) fmt::print("# no PyTorch: {}\n", python.error);
   fmt::print("# {} rows; --only HEADING/ROW reruns one\n", runner.names().size());
   const bool is_correct = runner.run();
   if (results) results->finish();

@@ -15,16 +15,25 @@ constexpr std::size_t kPeriod = 65537;
 
 // tf32 operands have 10 mantissa bits instead of 23. 3xtf32 compensates for this; plain tf32 does not.
 constexpr double kPlainTf32 = 1 << 13;
-// An allowance for the rounding errors of FFT and Winograd, for which cuDNN states no bound.
-constexpr double kTransformed = 1 << 8;
 
 }  // namespace
 
-std::string Variant::name() const {
-  return fmt::format("{}/{}{}{}", on_device ? "device" : "host", back_end, version.empty() ? "" : ".", version);
-}
+std::string Variant::label() const { return version.empty() ? back_end : back_end + "." + version; }
+
+std::string Variant::name() const { return (on_device ? "device/" : "host/") + label(); }
 
 std::string Benchmark::name() const { return fmt::format("{}/{}/n:{}", operation, shape, n); }
+
+int Benchmark::index_of(const std::string& array) const {
+  const auto found = std::ranges::find(arrays, array, &Array::name);
+  REQUIRE(found != arrays.end(), "{} has no array {}", name(), array);
+  return static_cast<int>(found - arrays.begin());
+}
+
+void Benchmark::set_image_extents(const std::vector<std::string>& names, const std::vector<int64_t>& extents) {
+  for (Array& array : arrays)
+    if (std::ranges::count(names, array.name) > 0) array.image_extents = extents;
+}
 
 Addresses Benchmark::generate_inputs() {
   std::vector<void*> pointers;
@@ -66,19 +75,18 @@ void Benchmark::on_host(const std::string& back_end, const std::string& variant_
   variants.push_back(std::move(variant));
 }
 
-Variant& Benchmark::add_onednn(const std::string& variant_name, std::function<void(const Addresses&)> run) {
-  on_host("onednn", variant_name, std::move(run));
-  std::rotate(variants.begin(), variants.end() - 1, variants.end());
-  return variants.front();
+Variant& Benchmark::add_baseline(Variant variant) {
+  return *variants.insert(std::ranges::find_if_not(variants, &Variant::is_baseline), std::move(variant));
 }
 
 Variant& Benchmark::on_device(int version, const std::string& variant_name) {
-  variants.push_back({true, version ? "hand" : "vendor", version ? fmt::format("v{}", version) : "", variant_name});
-  Variant& added = variants.back();
+  Variant& added = version == 0
+                       ? add_baseline({true, "vendor", "", variant_name})
+                       : variants.emplace_back(Variant{true, "hand", fmt::format("v{}", version), variant_name});
   if (variant_name.starts_with("cudnn_")) added.version = variant_name.substr(variant_name.find('_') + 1);
   added.may_transform = variant_name.starts_with("cudnn_fastest");
   if (added.may_transform) added.tolerance_factor = kTransformed;
-  if (variant_name == "tf32" || variant_name.ends_with("_tf32")) added.tolerance_factor = kPlainTf32;
+  if (added.is_plain_tf32()) added.tolerance_factor = kPlainTf32;
   return added;
 }
 

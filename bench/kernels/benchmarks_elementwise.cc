@@ -20,7 +20,7 @@ using namespace elementwise;
 void relu_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   const int64_t count = n * s.extent("count");
   const auto forward = [=](Arrays& a) { return ReluForward{count, a.in("x", count), a.exact_out("y", count)}; };
-  benchmarks.add("forward", forward).add_onednn("eltwise", onednn::relu(count));
+  onednn::add_relu(benchmarks.add("forward", forward));
   benchmarks.add("backward", [=](Arrays& a) {
     return ReluBackward{count, a.in("y", count), a.in("dy", count), a.exact_out("dx", count)};
   });
@@ -31,7 +31,7 @@ void add_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   const auto forward = [=](Arrays& a) {
     return Add{count, a.in("a", count), a.in("b", count), a.exact_out("out", count)};
   };
-  benchmarks.add("forward", forward).add_onednn("binary", onednn::add(count));
+  onednn::add_addition(benchmarks.add("forward", forward));
 }
 
 void dropout_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
@@ -150,7 +150,7 @@ void mix_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
     for (const float weight : weights) inputs.push_back({a.in("x", count), 1, weight});
     return mix::Mix<float>{inputs, count, a.out("out", count, kRoundings), 1};
   };
-  benchmarks.add("forward", forward).add_onednn("sum", onednn::sum(count, weights));
+  onednn::add_weighted_sum(benchmarks.add("forward", forward), weights);
 }
 
 // A single tensor holds all parameters, because per-tensor multipliers do not change the memory traffic.

@@ -1,7 +1,10 @@
 // Benchmarks of the normalisations. Backward passes get their y and statistics from the reference's forward pass.
+#include <cmath>
+
 #include "bench/kernels/onednn.h"
 #include "bench/kernels/operations.h"
-#include "kernels/batch_norm/batch_norm.h"
+#include "bench/kernels/pytorch.h"
+#include "kernels/batch_norm/batch_norm_cudnn.h"
 #include "kernels/batch_norm/batch_renorm.h"
 #include "kernels/evo_norm/evo_norm.h"
 #include "kernels/group_norm/group_norm.h"
@@ -14,6 +17,20 @@ std::vector<float> zeros(int64_t count) { return std::vector<float>(static_cast<
 
 void make_positive(const float* variance, int64_t count) {
   for (int64_t i = 0; i < count; ++i) writable(variance)[i] = 0.5f + variance[i] * variance[i];
+}
+
+/// The libraries get square images if possible, as in the models.
+void set_images(Benchmark& bench, int64_t n, int64_t pixels, int64_t c) {
+  int64_t h = std::llround(std::sqrt(static_cast<double>(pixels)));
+  if (h == 0 || h * h != pixels) h = 1;
+  bench.set_image_extents({"x", "y", "residual", "dx", "dy", "dresidual"}, {n, c, h, pixels / h});
+}
+
+/// The libraries sum `length` elements of a statistic in float32, and their other outputs inherit that error.
+/// With oneDNN 2.6, it is 6e-5 at 1.6 million elements.
+void allow_float_statistics(Benchmark& bench, int64_t length) {
+  for (Variant& variant : bench.variants)
+    if (variant.is_baseline()) variant.min_tolerance = sum_tolerance(length);
 }
 
 void group_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
@@ -52,6 +69,20 @@ void group_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n)
     run_ref(Forward{a.problem, a.n, a.x, a.gamma, zero.data(), zero.data(), writable(a.y), writable(a.mean),
                     writable(a.rstd)});
   });
+  for (Benchmark& bench : benchmarks.all) set_images(bench, n, p.pixels, p.c);
+  onednn::add_group_norm_forward(benchmarks.all[0], p);
+  for (Benchmark& bench : benchmarks.all)  // on a GPU, PyTorch would convert NHWC to NCHW in every call
+    pytorch::add(bench, pytorch::kHostNhwc | pytorch::kHostNchw | pytorch::kDeviceNchw,
+                 fmt::format("groups={} eps={} affine={:d} relu={:d}", p.groups, p.eps, p.affine, p.relu));
+  allow_float_statistics(benchmarks.all[0], size / groups);
+}
+
+/// `untimed` is the step that transfers the saved statistics.
+template <class Arguments>
+void add_cudnn(Benchmark& bench, const batch_norm::SavedPass<Arguments>* pass, decltype(&Variant::stage) untimed) {
+  if (!pass) return;
+  add_version(bench, pass->version).*
+      untimed = [pass](const Addresses& at) { pass->transfer_statistics(at.as<Arguments>(), at.workspace()); };
 }
 
 void batch_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
@@ -70,10 +101,7 @@ void batch_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n)
                            a.out("mean", p.c, column_sum),
                            a.out("variance", p.c, column_sum)};
   };
-  // oneDNN 2.6 sums the statistics in float32, and y inherits their error: 6e-5 at 1.6 million rows.
-  benchmarks.add("forward", forward)
-      .add_onednn("batch_normalization", onednn::batch_norm(rows, p.c, static_cast<float>(p.eps), p.relu))
-      .min_tolerance = column_sum;
+  add_cudnn(benchmarks.add("forward", forward), &kCudnnSavedForward, &Variant::unstage);
   // The given statistics differ from the batch's, which exposes a version that uses the wrong ones.
   const auto inference = [=](Arrays& a) {
     return ForwardInference{p,
@@ -113,7 +141,14 @@ void batch_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n)
         run_ref(ForwardTraining{a.problem, a.rows, a.x, a.gamma, beta.data(), nullptr, y, writable(a.mean),
                                 writable(a.variance)});
     });
+    if (!frozen) add_cudnn(benchmarks.all.back(), &kCudnnSavedBackward, &Variant::stage);
   }
+  for (Benchmark& bench : benchmarks.all) {
+    set_images(bench, n, s.extent("pixels"), p.c);
+    onednn::add_batch_norm(bench, p);
+    pytorch::add(bench, pytorch::kEverywhere, fmt::format("eps={} relu={:d}", p.eps, p.relu));
+  }
+  allow_float_statistics(benchmarks.all[0], rows);
 }
 
 void renormalise_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
@@ -184,8 +219,9 @@ void local_response_norm_benchmarks(BenchmarkList& benchmarks, const Shape& s, i
   const auto forward = [=](Arrays& a) {
     return Forward{p, n, a.in("x", size), a.out("y", size, kRoundings), a.unchecked_out("scale", size)};
   };
-  benchmarks.add("forward", forward)
-      .add_onednn("lrn", onednn::local_response_norm(n, p.h, p.w, p.c, p.size, p.alpha, p.beta));
+  Benchmark& bench = benchmarks.add("forward", forward);
+  bench.set_image_extents({"x", "y"}, {n, p.c, p.h, p.w});
+  onednn::add_local_response_norm(bench, p.size, p.alpha, p.beta);
   const auto backward = [=](Arrays& a) {
     return Backward{p,
                     n,

@@ -4,6 +4,7 @@
 // The filter gradient of such a batch is that of the three samples, each weighted by its number of copies.
 #include "bench/kernels/onednn.h"
 #include "bench/kernels/operations.h"
+#include "bench/kernels/pytorch.h"
 #include "kernels/conv2d/conv2d_versions.h"
 #include "kernels/linear/linear.h"
 
@@ -49,12 +50,12 @@ void repeated_backward_filter(const conv2d::BackwardFilter& a) {
 }
 
 /// Names the host row after the kernel that run_host() selects. Null means oneDNN.
-Benchmark& label_host(Benchmark& bench, const conv2d::HostKernel* own) {
-  bench.variants[0].back_end = own ? "own" : "suite";
-  bench.variants[0].variant_name = own ? own->name : "onednn";
+void label_host(Benchmark& bench, const conv2d::HostKernel* own) {
+  Variant& variant = *std::ranges::find(bench.variants, "own", &Variant::back_end);
+  variant.back_end = own ? "own" : "suite";
+  variant.variant_name = own ? own->name : "onednn";
   // sum_tolerance() suffices up to 64.
-  if (own) bench.variants[0].tolerance_factor = std::max(1.0, own->error / 64);
-  return bench;
+  if (own) variant.tolerance_factor = std::max(1.0, own->error / 64);
 }
 
 void conv2d_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
@@ -90,13 +91,18 @@ void conv2d_benchmarks(BenchmarkList& benchmarks, const Shape& s, int64_t n) {
   };
   const conv2d::HostKernel* const own = host_kernel_for(p);
   const bool has_own_dx = own && (own->rotates_filter || own->backward_input);
-  label_host(benchmarks.add("forward", forward, nullptr, repeated_forward), own)
-      .add_onednn("convolution", onednn::convolution(p, n));
+  label_host(benchmarks.add("forward", forward, nullptr, repeated_forward), own);
   label_host(benchmarks.add("backward_input", input, nullptr, repeated_backward_input), has_own_dx ? own : nullptr);
   label_host(benchmarks.add("backward_filter", filter, nullptr, repeated_backward_filter), own);
   for (Benchmark& bench : benchmarks.all) {
     bench.skippable_flops = p.flops_forward(n) - p.min_flops_forward(n);
     bench.skippable_host_flops = p.flops_forward(n) - p.min_host_flops_forward(n);
+    bench.set_image_extents({"x", "dx"}, {n, p.c, p.h, p.w});
+    bench.set_image_extents({"y", "dy"}, {n, p.k, p.p(), p.q()});
+    bench.set_image_extents({"filter", "dfilter"}, {p.k, p.c, p.r, p.s});
+    onednn::add_convolution(bench, p, n);
+    pytorch::add(bench, pytorch::kHostNhwc, fmt::format("stride={} pad={}", p.stride, p.pad));
+    if (!device::has_cudnn()) bench.on_device(0, "cudnn").why_not = "skewbench was built without cuDNN";
   }
 }
 

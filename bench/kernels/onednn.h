@@ -1,26 +1,31 @@
-// oneDNN as a baseline for the host kernels.
-// Primitives work directly on the NHWC arrays and are created once per benchmark.
+// oneDNN as a baseline for the host kernels. Each function adds variants to a benchmark with image extents.
+//
+//   onednn            on our NHWC arrays. Every call reorders a filter or its gradient, as a training step must.
+//   onednn.blocked    on images and filters that already have oneDNN's blocked layouts
+//   onednn.winograd   the same, with Winograd's algorithm
+//
+// A variant is skipped where oneDNN has only its reference loops, which are no baseline.
 #pragma once
 
-#include <functional>
 #include <vector>
 
 #include "bench/kernels/benchmark.h"
+#include "kernels/batch_norm/batch_norm.h"
 #include "kernels/conv2d/conv2d.h"
+#include "kernels/group_norm/group_norm.h"
 
 namespace skewbench::bench_kernels::onednn {
 
-/// A call expects the benchmark's arrays in the order of the operation's argument struct.
-using Call = std::function<void(const Addresses&)>;
+void add_relu(Benchmark& bench);
+void add_addition(Benchmark& bench);
+void add_weighted_sum(Benchmark& bench, const std::vector<float>& weights);
+void add_local_response_norm(Benchmark& bench, int64_t size, float alpha, float beta);
 
-Call relu(int64_t count);
-Call add(int64_t count);
-/// out = sum of weights[i] * vectors[i]
-Call sum(int64_t count, std::vector<float> weights);
-/// The training forward pass, with scale, shift and an optional ReLU.
-Call batch_norm(int64_t rows, int64_t c, float eps, bool relu);
-Call local_response_norm(int64_t n, int64_t h, int64_t w, int64_t c, int64_t size, float alpha, float beta);
-/// Every call reorders the filter into oneDNN's layout, as a training step must.
-Call convolution(const conv2d::Problem& problem, int64_t n);
+/// These two take the benchmark of any direction.
+void add_convolution(Benchmark& bench, const conv2d::Problem& problem, int64_t n);
+void add_batch_norm(Benchmark& bench, const batch_norm::Problem& problem);
+
+/// Adds nothing before oneDNN 3.3, which introduces group norm.
+void add_group_norm_forward(Benchmark& bench, const group_norm::Problem& problem);
 
 }  // namespace skewbench::bench_kernels::onednn

@@ -66,6 +66,21 @@ T* writable(const T* input) {
   return const_cast<T*>(input);
 }
 
+/// Adds a CUDA version, which must have static lifetime.
+template <class Arguments>
+Variant& add_version(Benchmark& bench, const device::Version<Arguments>& version) {
+  Addresses placeholders;
+  bench.bind(placeholders);
+  const Arguments sizes = placeholders.as<Arguments>();
+  Variant& variant = bench.on_device(version.number, version.name);
+  variant.why_not = version.why_not(sizes);
+  variant.workspace_bytes = [&version, sizes] { return version.workspace_bytes(sizes); };
+  variant.run = [&version](const Addresses& at, device::Stream stream) {
+    version.launch(at.as<Arguments>(), at.workspace(), stream);
+  };
+  return variant;
+}
+
 /// Collects the benchmarks of one shape and batch size.
 struct BenchmarkList {
   const Shape& shape;
@@ -105,22 +120,14 @@ struct BenchmarkList {
       if constexpr (requires { arguments.plan; }) arguments.plan->parameters_changed();  // as in every training step
       run_host(arguments);
     });
-    const auto add_version = [&](const device::Version<Arguments>& version) {
-      Variant& variant = bench.on_device(version.number, version.name);
-      variant.why_not = version.why_not(sizes);
-      variant.workspace_bytes = [&version, sizes] { return version.workspace_bytes(sizes); };
-      variant.run = [&version](const Addresses& at, device::Stream stream) {
-        version.launch(at.as<Arguments>(), at.workspace(), stream);
-      };
-    };
     if constexpr (requires { fastest_vendor_of(sizes, false); })
       for (const bool allows_tf32 : {false, true})
-        if (const auto* fastest = fastest_vendor_of(sizes, allows_tf32)) add_version(*fastest);
+        if (const auto* fastest = fastest_vendor_of(sizes, allows_tf32)) add_version(bench, *fastest);
     const auto versions = versions_of(sizes);
-    if (versions.vendor()) add_version(*versions.vendor());
+    if (versions.vendor()) add_version(bench, *versions.vendor());
     if constexpr (requires { tf32_vendor_of(sizes); })
-      if (const auto* tf32 = tf32_vendor_of(sizes)) add_version(*tf32);
-    for (const auto& version : versions) add_version(version);
+      if (const auto* tf32 = tf32_vendor_of(sizes)) add_version(bench, *tf32);
+    for (const auto& version : versions) add_version(bench, version);
     return bench;
   }
 

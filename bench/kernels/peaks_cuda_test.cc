@@ -80,7 +80,7 @@ TEST(PeaksCuda, ResultsAreCorrectBeforeAndAfterTiming) {
       bench.fill(bench);
       for (const Variant& variant : bench.variants) {
         if (!variant.on_device || !variant.why_not.empty()) continue;
-        Timer timer(bench, variant, /*is_cold=*/false);
+        NativeTimer timer(bench, variant, /*is_cold=*/false);
         EXPECT_EQ(timer.check(), "") << bench.name() << variant.name();
         EXPECT_GT(timer.sample(), 0);
         EXPECT_EQ(timer.check(), "");

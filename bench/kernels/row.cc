@@ -60,6 +60,8 @@ harness::Columns result_columns(const Row& row) {
           {"t_min_s", timed(t.minimum)},
           {"t_p50_s", timed(t.p50)},
           {"t_p95_s", timed(t.p95)},
+          {"t_low_s", timed(t.low)},
+          {"t_high_s", timed(t.high)},
           {"t_mean_s", timed(t.mean)},
           {"cv", timed(t.cv)},
           {"gflops", timed(row.gflops)},

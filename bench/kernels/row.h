@@ -35,7 +35,7 @@ struct Row {
   double gflops = 0, gbps = 0, roofline = 0;  ///< from p50; roofline is the fraction of the peak, or 0 without a bound
   std::string bound;                          ///< "memory", "compute", or "" for cached arrays without FLOPs
   double ratio = 0;                           ///< the baseline's p50 divided by this row's; above 1 is faster
-  std::string ratio_to;
+  std::string ratio_to;                       ///< that baseline, such as "onednn.blocked"
 
   std::vector<LaunchCount> launches;  ///< emulated kernels have counts instead of times
 };

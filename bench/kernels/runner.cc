@@ -4,8 +4,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 
 #include "base/error.h"
+#include "bench/kernels/pytorch.h"
 #include "bench/kernels/timer.h"
 #include "bench/throughput/clock.h"
 
@@ -88,6 +90,8 @@ struct Runner::Entry {
                               work, limit));
     try {
       measure(state);
+    } catch (const Unavailable& error) {
+      stop(state, "SKIPPED", error.what());
     } catch (const std::exception& error) {
       stop(state, "FAILED", error.what());
     }
@@ -96,7 +100,10 @@ struct Runner::Entry {
   void measure(benchmark::State& state) {
     prepare(bench);
     if (!timer) {
-      timer = std::make_unique<Timer>(*bench, variant, row.is_cold);
+      if (variant.pytorch_call.empty())
+        timer = std::make_unique<NativeTimer>(*bench, variant, row.is_cold);
+      else
+        timer = pytorch::make_timer(*bench, variant, row.is_cold);
       if (const std::string wrong = timer->check(); !wrong.empty()) return stop(state, "INCORRECT", wrong);
     }
     constexpr std::size_t kMinSamples = 5;  // Google Benchmark would stop after one slow call, too few for a median
@@ -147,7 +154,27 @@ std::vector<std::string> Runner::names() const {
   return names;
 }
 
-void Runner::finish(Entry& entry) {
+/// Compares one of our rows with the fastest baseline of its place and cache state whose arithmetic is no coarser.
+/// Only an operation for which no library is tried refers to its first version.
+void Runner::set_ratio(std::size_t position) {
+  Entry& own = *entries_[position];
+  const std::vector<Variant>& variants = own.bench->variants;
+  const Variant& first = *std::ranges::find(variants, own.variant.on_device, &Variant::on_device);
+  for (; position > 0 && entries_[position - 1]->bench == own.bench; --position) {
+    const Entry& other = *entries_[position - 1];
+    if (!other.variant.is_baseline() && &other.variant != &first) continue;
+    if (!other.row.is_timed || other.row.verdict == "INVALID") continue;
+    if (other.row.place != own.row.place || other.row.is_cold != own.row.is_cold) continue;
+    if (other.variant.is_plain_tf32() && !own.variant.is_plain_tf32()) continue;
+    const double ratio = other.row.seconds.p50 / own.row.seconds.p50;
+    if (own.row.ratio > 0 && own.row.ratio <= ratio) continue;
+    own.row.ratio = ratio;
+    own.row.ratio_to = other.variant.label();
+  }
+}
+
+void Runner::finish(std::size_t position) {
+  Entry& entry = *entries_[position];
   entry.timer.reset();
   Row& row = entry.row;
   if (row.is_timed) {
@@ -162,12 +189,7 @@ void Runner::finish(Entry& entry) {
       row.verdict = "INVALID";
       row.reason = why;
     }
-    const auto [first, is_first] =
-        baselines_.try_emplace(entry.bench->name() + row.place + (row.is_cold ? "cold" : "hot"), row);
-    if (!is_first) {
-      row.ratio = first->second.seconds.p50 / row.seconds.p50;
-      row.ratio_to = first->second.back_end;
-    }
+    if (!entry.variant.is_baseline()) set_ratio(position);
   }
   if (row.verdict != "PASSED" && row.verdict != "SKIPPED") all_passed_ = false;
   if (row.verdict == "PASSED" && row.seconds.cv > kMaxVariation) {
@@ -189,9 +211,9 @@ bool Runner::run() {
    private:
     std::function<void(const std::string&)> done_;
   };
-  std::map<std::string, Entry*> by_name;
+  std::map<std::string, std::size_t> positions;
   for (const auto& entry : entries_) {
-    by_name[entry->row.name] = entry.get();
+    positions[entry->row.name] = static_cast<std::size_t>(&entry - entries_.data());
     auto* const registered =
         benchmark::RegisterBenchmark(entry->row.name.c_str(), [&](benchmark::State& state) { entry->call(state); });
     registered->UseManualTime()->Unit(benchmark::kMicrosecond);
@@ -200,7 +222,7 @@ bool Runner::run() {
     else
       registered->MinTime(options_.min_time_s);
   }
-  Reporter reporter([&](const std::string& name) { finish(*by_name.at(name)); });
+  Reporter reporter([&](const std::string& name) { finish(positions.at(name)); });
   benchmark::RunSpecifiedBenchmarks(&reporter);
   benchmark::ClearRegisteredBenchmarks();  // they refer to the entries
   return all_passed_;

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <memory>
 #include <regex>
 #include <string>
@@ -36,7 +35,8 @@ class Runner {
 
  private:
   struct Entry;
-  void finish(Entry& entry);
+  void finish(std::size_t position);
+  void set_ratio(std::size_t position);
 
   RunOptions options_;
   Peaks host_, device_;
@@ -45,7 +45,6 @@ class Runner {
   std::regex only_;
   bool is_emulated_ = false;
   std::vector<std::unique_ptr<Entry>> entries_;
-  std::map<std::string, Row> baselines_;  // baseline row per benchmark, place and cache state
   bool all_passed_ = true;
 };
 

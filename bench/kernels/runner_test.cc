@@ -88,6 +88,39 @@ TEST(Runner, AnErrorIsARowAndRatiosReferToTheFirst) {
   EXPECT_EQ(outcome.rows[1].name, "twice/forward/same/n:1/host/other/hot");
 }
 
+TEST(Runner, RatiosReferToTheFastestBaselineThatIsRight) {
+  Benchmark bench = twice("libraries", write_twice);
+  const auto add = [&](const char* version, int milliseconds, bool is_right) {
+    bench.add_baseline({false, "onednn", version}).run = [=](const Addresses& at, device::Stream) {
+      if (is_right) write_twice(at);
+      std::this_thread::sleep_for(std::chrono::milliseconds(milliseconds));
+    };
+  };
+  add("slow", 4, true);
+  add("fast", 1, true);
+  add("wrong", 0, false);
+  add("medium", 2, true);
+  const std::vector<Row> rows = run(std::move(bench)).rows;
+  ASSERT_EQ(rows.size(), 6u);
+  const Row fastest =
+      std::min({rows[0], rows[1], rows[3]}, [](auto& a, auto& b) { return a.seconds.p50 < b.seconds.p50; });
+  for (const Row& row : rows) {
+    const bool is_ours = row.back_end != "onednn";
+    EXPECT_EQ(row.ratio_to, is_ours ? "onednn." + fastest.version : "");
+    EXPECT_EQ(row.ratio, is_ours ? fastest.seconds.p50 / row.seconds.p50 : 0);
+  }
+}
+
+TEST(Runner, NothingStandsInForAMissingBaseline) {
+  Benchmark bench = twice("missing", write_twice);
+  bench.add_baseline({false, "pytorch"}).pytorch_call = "never started";
+  const Outcome outcome = run(std::move(bench));
+  EXPECT_TRUE(outcome.is_correct);
+  EXPECT_EQ(outcome.rows[0].verdict, "SKIPPED");
+  EXPECT_NE(outcome.rows[0].reason.find("make python"), std::string::npos);
+  for (const Row& row : outcome.rows) EXPECT_EQ(row.ratio, 0) << row.name;
+}
+
 // The claimed 1e12 FLOPs far exceed a peak of 1e9. The runner remeasures the peak once before it rejects the row.
 TEST(Runner, ARowAboveThePeaksIsMistrusted) {
   Benchmark bench = twice("impossible", write_twice);
@@ -171,6 +204,15 @@ TEST(Runner, SkipsUnsupportedProblemsWithAReason) {
   EXPECT_EQ(outcome.rows[1].reason, "too odd");
 }
 
+TEST(Operations, ConvolutionsAndNormsHaveBaselinesEverywhere) {
+  for (const Shape& shape : read_shapes("bench/kernels/shapes")) {
+    if (shape.operation != "conv2d" && shape.operation != "group_norm" && shape.operation != "batch_norm") continue;
+    for (const Benchmark& bench : make_benchmarks(shape, 2))
+      for (const bool on_device : {false, true})
+        EXPECT_TRUE(std::ranges::find(bench.variants, on_device, &Variant::on_device)->is_baseline()) << bench.name();
+  }
+}
+
 // Every host implementation matches its reference on LeNet's shapes.
 TEST(Operations, EveryVariantOfLeNetIsRight) {
   RunOptions options;
@@ -180,7 +222,8 @@ TEST(Operations, EveryVariantOfLeNetIsRight) {
   int rows = 0;
   Runner runner(options, kNoLimit, {}, [&](const Row& row) {
     ++rows;
-    EXPECT_TRUE(is_verified(row)) << row.name << ": " << row.reason;
+    const bool is_library = row.back_end == "onednn" || row.back_end == "pytorch";
+    EXPECT_TRUE(is_verified(row) || (is_library && row.verdict == "SKIPPED")) << row.name << ": " << row.reason;
   });
   for (const Shape& shape : read_shapes("bench/kernels/shapes"))
     if (shape.model.starts_with("lenet"))

@@ -21,7 +21,7 @@ int copies_for(const Benchmark& bench, const Variant& variant, bool is_cold) {
 
 /// Times execution on the device without the launch overhead, which exceeds the run time of many kernels.
 /// A delay kernel blocks the stream until the host has enqueued all calls.
-class Timer::DeviceClock {
+class NativeTimer::DeviceClock {
  public:
   template <class Queue>
   double time(int calls, Queue&& queue) {
@@ -56,24 +56,30 @@ class Timer::DeviceClock {
 };
 
 Timer::Timer(const Benchmark& bench, const Variant& variant, bool is_cold)
-    : variant_(variant), arena_(bench, variant, copies_for(bench, variant, is_cold), nullptr) {
+    : variant_(variant), copies_(copies_for(bench, variant, is_cold)) {}
+
+NativeTimer::NativeTimer(const Benchmark& bench, const Variant& variant, bool is_cold)
+    : Timer(bench, variant, is_cold), arena_(bench, variant, copies_, nullptr) {
+  for (int copy = 1; copy < copies_; ++copy) variant.stage(arena_.addresses(copy));  // check() stages the first
   if (variant.on_device) device_clock_ = std::make_unique<DeviceClock>();
 }
 
-Timer::~Timer() = default;
+NativeTimer::~NativeTimer() = default;
 
-void Timer::wait() const {
+void NativeTimer::wait() const {
   if (variant_.on_device) device::wait(nullptr);
 }
 
-std::string Timer::check() {
+std::string NativeTimer::check() {
   arena_.reset();
+  variant_.stage(arena_.addresses(0));
   call(0);
   wait();
+  variant_.unstage(arena_.addresses(0));
   return arena_.check();
 }
 
-double Timer::time(int calls) {
+double NativeTimer::time(int calls) {
   const auto next_call = [&] { call(next_++ % arena_.copies()); };
   if (device_clock_) return device_clock_->time(calls, next_call);
   const double start = train::now();
@@ -84,7 +90,7 @@ double Timer::time(int calls) {
 int Timer::calibrated() {
   if (calls_ > 0) return calls_;
   time(1);  // warms up
-  const double target = device_clock_ ? kDeviceSample_s : kHostSample_s;
+  const double target = variant_.on_device ? kDeviceSample_s : kHostSample_s;
   calls_ = static_cast<int>(std::clamp(target / std::max(time(1), 1e-9), 1.0, 10'000.0));
   return calls_;
 }
@@ -94,7 +100,7 @@ double Timer::sample() {
   return time(calls) / calls;
 }
 
-std::vector<LaunchCount> Timer::count() {
+std::vector<LaunchCount> NativeTimer::count() {
   return count_launches([&] {
     call(0);
     wait();

@@ -86,10 +86,11 @@ std::string address_for_python(const Arena& arena, const void* data) {
   return fmt::format("host:/proc/{}/fd/{}:{}", getpid(), arena.file(), arena.offset_of(data));
 }
 
-PythonProcess::PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads)
+PythonProcess::PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads,
+                             const std::vector<std::string>& program)
     : name_(std::move(name)) {
-  std::vector<std::string> command = {find_interpreter(), "-m", "skewbench.pytorch.serve"},
-                           environment = python_environment(threads);
+  std::vector<std::string> command = {find_interpreter()}, environment = python_environment(threads);
+  command.insert(command.end(), program.begin(), program.end());
   command.insert(command.end(), arguments.begin(), arguments.end());
   std::vector<int> open_files;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd"))

@@ -19,10 +19,11 @@ std::string address_for_python(const Arena& arena, const void* data);
 
 class PythonProcess {
  public:
-  /// Starts `python -m skewbench.pytorch.serve ARGUMENTS` with $SKEWBENCH_PYTHON, or else with the `python`
+  /// Starts `python PROGRAM ARGUMENTS` with $SKEWBENCH_PYTHON, or else with the `python`
   /// beside this program. Errors call it by `name`. The process is killed when the calling thread ends.
   /// Throws if the interpreter cannot be executed.
-  PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads);
+  PythonProcess(std::string name, const std::vector<std::string>& arguments, int threads,
+                const std::vector<std::string>& program = {"-m", "skewbench.pytorch.serve"});
   /// Gives Python a few seconds for its exit handlers, then kills it.
   ~PythonProcess();
   PythonProcess(const PythonProcess&) = delete;

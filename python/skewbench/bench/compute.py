@@ -38,7 +38,7 @@ GPU_TIMING_PHASES = "kernels,steps,pytorch,ncu"
 def kernels(target: Target, options: list[str]) -> int:
     """Times the kernels that bench_kernels' `options` choose. Returns the exit code."""
     place = "device" if target.cluster and target.cluster.reserves_gpus else "host"
-    defaults = {"--shapes": ROOT / "bench/kernels/shapes", "--place": place, "--out": target.stem}
+    defaults = {"--shapes": ROOT / "bench/kernels/shapes", "--package": PACKAGE, "--place": place, "--out": target.stem}
     options = list(options)
     for name, value in defaults.items():
         if not option_value(options, name):

@@ -53,6 +53,16 @@ class BenchKernelsTest(FolderTest):
             self.assertEqual(file["rows/case"][0].decode(), ROW)
             self.assertEqual(file["rows/t_p50_s"][0], row["t_p50_s"])
 
+    def test_without_pytorch_group_norm_has_no_ratio(self):
+        options = ("--models=lenet", "--batches=1", "--only", "group_norm/backward/lenet.norm3/.*host.*hot")
+        with mock.patch.dict(os.environ, {"SKEWBENCH_PYTHON": str(self.folder / "none")}):
+            done = run("bin/bench_kernels", *options, "--min-time=0.001", "--out", self.folder / "rows")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("# no PyTorch: cannot start the Python interpreter", done.stdout)
+        self.assertRegex(done.stdout, "SKIPPED host/pytorch/hot +no PyTorch; run `make python`")
+        own = json.loads((self.folder / "rows.jsonl").read_text().splitlines()[-1])
+        self.assertEqual((own["back_end"], own["ratio"], own["ratio_to"]), ("own", 0, ""))
+
     def test_the_options_of_google_benchmark(self):
         def listed(pattern):
             options = ("--models=lenet", "--batches=8", "--benchmark_min_time=0.1s", "--benchmark_list_tests=true")
@@ -74,6 +84,7 @@ class BenchKernelsTest(FolderTest):
         for line, message in {
             "fold x count3": "a.x: unknown operation fold",
             "conv2d x h4w4c2k2r3s3stride1pad1groups2": "groups2 is not supported",
+            "int8 x count3messages0": "messages must be at least 1",
             "sgd x count3momentum1": "momentum1 is not supported",
             "batch_norm x pixels4c2relu2": "relu must be at most 1, not 2",
             "pooling x max1global1h4w4c2": "global pooling only averages",
