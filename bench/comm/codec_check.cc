@@ -106,10 +106,12 @@ const std::map<std::string, CodecReference> kCodecReferences = {
     {"random_k", random_k_reference},
 };
 
+/// Long vectors repeat, because drawing a gigabyte takes a minute. The period is prime, so no two blocks are equal.
 Floats normal_vector(int worker, int64_t count) {
+  constexpr std::size_t kDraws = 1'048'573;
   Random random(kSeed, static_cast<uint32_t>(worker), /*step=*/0, Purpose::synthetic_data);
   Floats x(static_cast<std::size_t>(count));
-  for (float& value : x) value = static_cast<float>(random.normal());
+  for (std::size_t e = 0; e < x.size(); ++e) x[e] = e < kDraws ? static_cast<float>(random.normal()) : x[e - kDraws];
   return x;
 }
 
