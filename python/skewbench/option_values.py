@@ -49,3 +49,9 @@ def option_value(options: Sequence[str], name: str) -> str:
     words = [part for option in options for part in option.split("=", 1)]
     values = [value for word, value in zip(words, words[1:]) if word.lower() == name]
     return values[-1] if values else ""
+
+
+def group_size(algorithm: str) -> int:
+    """Returns the parameter `group` of a built-in algorithm, or 1."""
+    group = re.match(r"\w+:(?:.*,)?\s*group\s*=\s*(\d+)", algorithm, re.IGNORECASE)
+    return int(group[1]) if group else 1

@@ -98,7 +98,8 @@ class Launcher:
             return []
         if shares_job:
             binding, threads = "none", 1
-        if binding == "none" or self._states(f"{_PLACEMENT}|-rank-by|-distribution| -m"):
+        order = "--distribution| -m" if self.kind == SRUN else "-rank-by"
+        if binding == "none" or self._states(f"{_PLACEMENT}|{order}"):
             blocks = None
         if self.kind == SRUN:
             options = [f"--ntasks={ranks}"]
@@ -134,7 +135,7 @@ class Launcher:
 
     def _states(self, pattern: str) -> bool:
         """Checks whether the user's own options match a pattern."""
-        return bool(re.search(pattern, "".join(f" {word}" for word in self.command[1:]).lower()))
+        return bool(re.search(pattern, "".join(f" {word}" for word in self.command[1:])))
 
     def _block_mapping(self, ranks: int, blocks: GpuBlocks) -> list[str]:
         """Returns the options with which mpirun puts consecutive ranks on one socket."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,6 +11,7 @@ import numpy as np
 
 from skewbench import Error, paths, user_sources
 from skewbench.file_names import full_name, run_id
+from skewbench.option_values import group_size
 
 # The datasets with a row for each evaluation: element type and second axis ("" for none).
 COLUMNS = {
@@ -225,8 +225,7 @@ class Run:
 
     def group_size(self) -> int:
         """The workers of a group, if the topology links groups. Otherwise 1."""
-        group = re.fullmatch(r"\w+:(?:.*,)?group=(\d+)", self.config["algorithm"])
-        return int(group[1]) if group else 1
+        return group_size(self.config["algorithm"])
 
     def payload_up_and_down(self) -> np.ndarray | None:
         """[E, 2] bytes so far to and from the centre of a star, mean over the leaves. None on other topologies."""

@@ -15,7 +15,7 @@ from skewbench.launch.progress import note, say
 from skewbench.limits import MAX_RANKS
 from skewbench.names import unknown
 from skewbench.paths import BUILD, IN_CLONE, WORK, build_advice, find, lacks_cuda, relative
-from skewbench.sweep import case_state, gres, sweep_cases
+from skewbench.sweep import case_state, gres
 from skewbench.sweep.case import Case
 from skewbench.toml_file import read_toml, reject_control_characters, with_lower_keys
 
@@ -93,7 +93,7 @@ class Cluster:
     @property
     def reserves_gpus(self) -> bool:
         """Whether its jobs get GPUs, by `gpus-per-rank` or by the `sbatch` list."""
-        return bool(self.gpus_per_rank or self.sbatch_option(sweep_cases.GPU_REQUEST))
+        return bool(self.gpus_per_rank or self.request.gpu_option)
 
     @property
     def request(self) -> gres.Request:
@@ -285,6 +285,8 @@ def _check_environment(environment: dict, path: Path, keys: list[str]) -> None:
             raise Error(f"{where} is reserved for bash, Slurm or the job script, which uses names in lower case")
         if type(value) not in (str, int):
             raise Error(f"{where} must be a string or an integer, not {value!r}")
+        if re.search(rf"\$\{{?{name}\b", str(value)):
+            raise Error(f"{where} would lose its value, because ${name} is not expanded; write it out or load a module")
 
 
 def check_warning(cluster: Cluster, path: str | Path) -> None:

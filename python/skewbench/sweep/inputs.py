@@ -9,6 +9,7 @@ from pathlib import Path
 
 from skewbench import Error, atomic_file, paths
 from skewbench.file_names import LAUNCH
+from skewbench.option_values import group_size
 from skewbench.results import input_names
 from skewbench.sweep import driver, driver_log
 
@@ -72,6 +73,8 @@ def _stl_fw_file(options: dict) -> Path:
         raise Error(f"the topology {topology} needs a degree of at least 1, as in stl_fw:3")
     if "task" in options:
         raise Error(f"the topology {topology} needs a dataset of the suite, not the task {options['task']}")
+    if group_size(str(options.get("algorithm"))) > 1:
+        raise Error(f"the topology {topology} links workers, but {options['algorithm']} needs a graph of its groups")
     split = {name: options[name] for name in stl_fw.SPLIT_OPTIONS if name in options}
     (resolved,) = driver.resolve([split])
     if isinstance(resolved, Error):

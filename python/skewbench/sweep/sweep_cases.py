@@ -16,13 +16,12 @@ from skewbench.results import outdated_tasks, stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, UNSTATED, Outcome
 from skewbench.results.results_file import UNFINISHED_NAME, UnreadableResult, read_folder, read_run, read_runs
 from skewbench.results.run import Run
-from skewbench.sweep import case_state, driver, sweep_file
+from skewbench.sweep import case_state, driver, gres, sweep_file
 from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import expand, unnamed_cases
 
 RUNS = paths.WORK / "results/runs"
 LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
-GPU_REQUEST = re.compile(r"(?<!\S)(--gres[= ]\S*gpu|--gpus|-G)")  # among the options of sbatch
 
 
 def as_submitted(file: sweep_file.SweepFile) -> sweep_file.SweepFile:
@@ -31,8 +30,8 @@ def as_submitted(file: sweep_file.SweepFile) -> sweep_file.SweepFile:
     if not scripts:
         return file
     latest = max(scripts, key=lambda path: int(path.stem)).read_text(errors="replace")
-    options = " ".join(re.findall(r"^#SBATCH (.*)", latest, re.MULTILINE))
-    return file.on_gpus() if GPU_REQUEST.search(options) else file
+    request = gres.read_request(re.findall(r"^#SBATCH (.*)", latest, re.MULTILINE))
+    return file.on_gpus() if request.gpu_option else file
 
 
 def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:

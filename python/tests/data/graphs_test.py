@@ -113,6 +113,9 @@ def test_a_sweep_makes_stl_fw_for_the_split_of_each_case(tmp_path, monkeypatch):
     assert expand(SweepFile({"name": "again", "reason": "r", "grid": [options]})).cases[0].text == cases[2].text
     with pytest.raises(Error, match="stl_fw:0 needs a degree of at least 1"):
         expand(SweepFile({"name": "s", "reason": "r", "grid": [{"topology": "stl_fw:0"}]}))
+    grouped = {"topology": "stl_fw:3", "algorithm": "d_psgd:group=2,every=3"}
+    with pytest.raises(Error, match="needs a graph of its groups"):
+        expand(SweepFile({"name": "s", "reason": "r", "grid": [grouped]}))
 
 
 @pytest.mark.parametrize(

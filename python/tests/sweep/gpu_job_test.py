@@ -36,6 +36,7 @@ def on_synthetic_node(command, sockets, cores, **variables):
     [
         (FOUR_GPUS, 4, 2, "0011"),
         (FOUR_GPUS + 'binding = "socket"', 4, 2, "0011"),
+        (FOUR_GPUS + 'launcher = "mpirun -mca pml ob1"', 4, 2, "0011"),
         (FOUR_GPUS, 4, 4, "0123"),
         (FOUR_GPUS + "threads-per-rank = 8", 4, 2, "0011"),
         ('ranks-per-node = 8\nsbatch = ["--gres=gpu:8"]', 8, 2, "00001111"),
@@ -71,6 +72,10 @@ def test_mpich_puts_consecutive_ranks_on_one_socket(binding):
         ('launcher = "srun"\nsbatch = ["-c 8"]', "--cpu-bind=cores --distribution=block:block --cpus-per-task=8"),
         ('launcher = "srun -m cyclic"\nsbatch = ["-c 8"]', "--cpu-bind=cores"),
         ('launcher = "srun"\nbinding = "none"', "--cpu-bind=none"),
+        (
+            'launcher = "srun -C h100"\nsbatch = ["-c 8"]',
+            "--cpu-bind=cores --distribution=block:block --cpus-per-task=8",
+        ),
     ],
 )
 def test_srun_gives_each_rank_a_block_of_cores_unless_the_user_places_them(cluster, text, options):
@@ -129,6 +134,7 @@ def test_variables_reach_the_job_as_text(cluster, tmp_path):
         ('[environment]\n"A;id" = "b"', "'A;id' is not the name of an environment variable"),
         ('[environment]\nA = "b\\nid"', "contains a control character"),
         ("[environment]\nA = true", "'A' must be a string or an integer"),
+        ('[environment]\nPATH = "/opt/bin:${PATH}"', "'PATH' would lose its value"),
         ('[environment]\nstatus = "0"', "'status' is reserved"),
         ('[environment]\nSLURM_CPUS_PER_TASK = "a[$(id)]"', "'SLURM_CPUS_PER_TASK' is reserved"),
         ("[environment]\ngpus-per-rank = 1", "'gpus-per-rank' is a key of the cluster file, so it must come before"),
