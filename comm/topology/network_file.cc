@@ -129,8 +129,8 @@ class LinkRows {
       for (const int to : order) {
         const Link* link = find_link(from, to);
         const bool is_needed = from != to || is_shared;
-        REQUIRE(link || !is_needed || from != to || !has_nodes_,
-                "has no row for {0},{0}, which joins the ranks of that node", site.name);
+        REQUIRE(link || !is_needed || !has_nodes_, "has no row for {},{}, which joins {}", site.name,
+                sites_[static_cast<std::size_t>(to)].name, from == to ? "the ranks of that node" : "these two nodes");
         REQUIRE(link || !is_needed, "has no row for {},{}{}", site.name, sites_[static_cast<std::size_t>(to)].name,
                 from == to
                     ? fmt::format(

@@ -150,6 +150,7 @@ TEST(Nodes, RejectsInvalidMarks) {
            {"a,*,,,2\na,*,,,2", "line 3: a,* has a row already"},
            {"a,b,1ms,1Gbit/s\na,*,,,2", "gives no ranks for b"},
            {"a,b,1ms,1Gbit/s\n*,*,,,2", "has no row for a,a, which joins the ranks of that node"},
+           {"a,b,1ms,1Gbit/s\nb,c,1ms,1Gbit/s\n*,*,,,1", "has no row for a,c, which joins these two nodes"},
            {"*,*,,,2", "lists no link"}}) {
     const std::string path = file_with(kHeader + rows);
     EXPECT_REJECTED(make_network(path, 4), expected);

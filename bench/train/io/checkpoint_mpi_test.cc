@@ -61,6 +61,7 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
   for (const AlgorithmEntry& entry : algorithm_table()) {
     std::vector<Tried> cases = cases_to_try(entry);
     cases.push_back({for_three_steps(entry.name), entry.is_asynchronous ? "/network=edge" : "/stream=uniform:8:40"});
+    cases.push_back({for_three_steps(entry.name), "/network=gpu_nodes"});
     if (entry.tolerates_absence) cases.push_back({variations(entry).back(), "/epochs=9steps/absence=random:4:2"});
     if (find_algorithm(entry.name).parameters.has("group"))
       for (const char* options : {"", "/codec=int4"}) cases.push_back({entry.name + ":group=2", options});
@@ -96,6 +97,7 @@ TEST_F(CheckpointTest, EveryAlgorithmResumesBitForBitOnAnotherNumberOfRanks) {
               compare_bits(std::span<const float>(other.x(i), size), std::span<const float>(one.x(i), size));
           EXPECT_TRUE(same.ok) << "worker " << i << ": " << same.summary;
           EXPECT_EQ(other.meter().ledger.sent_by(i).payload, one.meter().ledger.sent_by(i).payload);
+          EXPECT_EQ(other.meter().clock.now(i), one.meter().clock.now(i));
         }
       }
     }
