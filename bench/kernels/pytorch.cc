@@ -43,7 +43,7 @@ class ProcessTimer : public Timer {
       request += fmt::format(" {}:{}:{}:{}", array.name, array.is_written ? "out" : "in", offsets_[i] / 4,
                              fmt::join(extents, ","));
     }
-    ask(request);
+    why_not_timed_ = ask(request);
   }
 
   std::string check() override {
@@ -56,12 +56,16 @@ class ProcessTimer : public Timer {
   }
 
  private:
-  double time(int calls) override { return std::stod(ask(fmt::format("time {}", calls))); }
+  double time(int calls) override {
+    if (!why_not_timed_.empty()) throw Unavailable(why_not_timed_);
+    return std::stod(ask(fmt::format("time {}", calls)));
+  }
 
   const Benchmark& bench_;
   std::vector<int64_t> offsets_;
   skewbench::Arena shared_;
   std::byte* first_;
+  std::string why_not_timed_;
 };
 
 }  // namespace

@@ -14,6 +14,7 @@ import gc
 import itertools
 import mmap
 import socket
+import statistics
 import sys
 import time
 from collections.abc import Callable
@@ -30,6 +31,7 @@ else:
 SOCKET = 3  # kPythonSocket in bench/train/tasks/python_process.cc
 M_TRIM_THRESHOLD, M_MMAP_MAX = -1, -4  # from malloc.h
 WAKE_UP_SECONDS = 2e-3  # a shorter sample is repeated, because this process has slept and is slow at first
+MAX_OVERHEAD = 0.5  # share of a call; above it, what remains after the subtraction is too uncertain
 MAX_GPU_HERTZ = 3e9
 RESERVE, MAX_DELAY_SECONDS = 1.5, 0.05  # as in bench/kernels/timer.cc
 
@@ -142,6 +144,32 @@ class Row:
         self._results = [{name: x.clone() for name, x in first.items()} for _ in self._copies]
         self._turns = itertools.cycle(range(int(copies)))
         self._queueing_seconds = 0.0  # to enqueue one call, in the last sample
+        self._minimal = self._shrunk(self._copies[0])
+
+    def _shrunk(self, copy: SimpleNamespace) -> SimpleNamespace:
+        """Returns the same arguments for one pixel, with one channel per group."""
+        minimal = SimpleNamespace(**vars(copy) | {"pad": 0})
+        c = getattr(copy, "groups", 1)
+        for name, x in vars(copy).items():
+            if isinstance(x, torch.Tensor):
+                setattr(minimal, name, torch.ones((1, c, 1, 1) if x.dim() == 4 else c))
+        return minimal
+
+    def _overhead(self) -> float:
+        """Returns the seconds that Python, dispatch and allocation add to a call on the CPU."""
+        seconds = []
+        for _ in range(9):
+            start = time.perf_counter()
+            self._operation(self._minimal)
+            seconds.append(time.perf_counter() - start)
+        return statistics.median(seconds)
+
+    def why_not_timed(self) -> str:
+        if self._device == "cpu":
+            self._overhead()  # warms up
+            if self._overhead() > MAX_OVERHEAD * self._awake_call(1):
+                return "right, but too small to time beside Python's overhead"
+        return ""
 
     def _empty_like(self, tensor: torch.Tensor) -> torch.Tensor:
         layout = self._layout if tensor.dim() == 4 else torch.contiguous_format
@@ -171,14 +199,18 @@ class Row:
             results[turn] = self._operation(self._copies[turn])
         return time.perf_counter() - start
 
+    def _awake_call(self, calls: int) -> float:
+        awake = time.perf_counter() + WAKE_UP_SECONDS
+        while True:
+            seconds = self._call(calls)
+            if time.perf_counter() > awake:
+                return seconds
+
     def seconds(self, calls: int) -> float:
-        """Returns the time of some calls. A GPU is kept waiting until all are enqueued, which hides their launches."""
+        """Returns the time of some calls, without PyTorch's overhead. A GPU is kept waiting until all are enqueued."""
         if self._device == "cpu":
-            awake = time.perf_counter() + WAKE_UP_SECONDS
-            while True:
-                seconds = self._call(calls)
-                if time.perf_counter() > awake:
-                    return seconds
+            seconds = self._awake_call(calls)
+            return seconds - min(calls * self._overhead(), MAX_OVERHEAD * seconds)
         start, end = torch.cuda.Event(enable_timing=True), torch.cuda.Event(enable_timing=True)
         torch.cuda._sleep(int(MAX_GPU_HERTZ * min(RESERVE * calls * self._queueing_seconds, MAX_DELAY_SECONDS)))
         start.record()
@@ -214,7 +246,7 @@ class Server:
     def load(self, *words: str) -> str:
         vars(self).pop("_row", None)  # frees its memory first
         self._row = Row(*words)
-        return ""
+        return self._row.why_not_timed()
 
     def check(self) -> str:
         self._row.check()

@@ -40,10 +40,17 @@ def test_every_row_refers_to_the_fastest_verified_library(tmp_path):
     assert len(ours) == 2 * (3 + 2 + 4) + 1
     for row in ours:
         same = [other for other in rows if all(other[key] == row[key] for key in ("operation", "shape", "cache"))]
-        assert {other["verdict"] for other in same if other["back_end"] == "pytorch"} <= {"PASSED", "NOISY"}
-        libraries = [other for other in same if other is not row and other["verdict"] != "SKIPPED"]
-        assert "pytorch" in {other["back_end"] for other in libraries}
-        assert row["ratio"] == pytest.approx(min(other["t_p50_s"] for other in libraries) / row["t_p50_s"])
+        pytorch = [other for other in same if other["back_end"] == "pytorch"]
+        assert pytorch and all("t_p50_s" in other or other["reason"].startswith("right, but") for other in pytorch)
+        times = [other["t_p50_s"] for other in same if other is not row and other["verdict"] != "SKIPPED"]
+        assert row["ratio"] == pytest.approx(min(times, default=0) / row["t_p50_s"])
+
+
+def test_a_call_that_is_mostly_overhead_is_no_baseline(tmp_path):
+    script = (PACKAGE / "bench/pytorch_kernels.py").read_text()
+    write_file(tmp_path / "bench/pytorch_kernels.py", script.replace("statistics.median(seconds)", "1e9"))
+    code, rows = run(tmp_path, "--package", tmp_path, "--only", "group_norm/forward/tiny.a/.*(pytorch|own)/hot")
+    assert (code, rows[0]["verdict"], rows[1]["ratio"]) == (0, "SKIPPED", 0)
 
 
 def test_a_wrong_baseline_is_caught(tmp_path):
