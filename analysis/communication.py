@@ -28,11 +28,11 @@ PAIRS = {  # {label: our series, and the peer's}
     "all-reduce / OSU": ("all_reduce/auto", "osu_allreduce"),
     "gossip / Gloo": ("gossip/auto", "gloo_gossip"),
     "all-reduce / Gloo": ("all_reduce/auto", "gloo_all_reduce"),
-    "control: OSU with our thread level / OSU, nonblocking": (
+    "control: funneled OSU / OSU, nonblocking": (
         "osu_ineighbor_alltoall/funneled",
         "osu_ineighbor_alltoall",
     ),
-    "control: `MPI_Allreduce` / OSU": ("all_reduce_library/auto", "osu_allreduce"),
+    "control: our call of the library / OSU": ("all_reduce_library/auto", "osu_allreduce"),
 }
 PEER_SIZES = (4, 2**8, 2**12, 2**16, 2**20, 2**24)
 PLACES = {"one_host": "one host, 2 ranks", "four_hosts": "four emulated hosts, 1 Gbit/s"}
@@ -162,13 +162,13 @@ def codecs_table(rows: list[Timing]) -> layout.Block:
 
 
 def hosts_table(rows: list[Timing]) -> layout.Block:
-    """Returns the vectors that the busiest host sends, and the time of a round, without and with reordered ranks."""
+    """Returns the time of a round and the vectors that the busiest host sends, with more and more of the defaults."""
+    parts = {"many_ranks": "plain", "many_ranks_reordered": "reordered", "many_ranks_default": "and once per host"}
     table = []
-    for plain, reordered in zip(select(rows, part="many_ranks"), select(rows, part="many_ranks_reordered")):
-        vectors = f"{plain.host_vectors:.3g} → {reordered.host_vectors:.3g}"
-        times = f"{time_text(plain.seconds)} → {time_text(reordered.seconds)}"
-        table.append([plain.operation, plain.topology, vectors, times])
-    return layout.Block("", ["operation", "topology", "vectors", "round at 100 Mbit/s"], table, 2)
+    for same in zip(*(select(rows, part=part) for part in parts)):
+        cells = [f"{time_text(row.seconds)} ({row.host_vectors:.3g})" for row in same]
+        table.append([same[0].operation, same[0].topology, *cells])
+    return layout.Block("", ["operation", "topology", *parts.values()], table, 2)
 
 
 def all_reduce_table(rows: list[Timing]) -> layout.Block:
