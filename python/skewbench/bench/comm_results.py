@@ -116,6 +116,12 @@ def axis_text(axis: str, row: dict) -> str:
     return size_text(row[axis]) if axis == "bytes" else str(row[axis])
 
 
+def method_text(row: dict) -> str:
+    """Names a row's operation, its transport, and its timing unless that is the default."""
+    timing = "" if row["timing"] == "default" else f", {row['timing']} timing"
+    return f"{operation_text(row)}, {row['transport']}{timing}"
+
+
 def operation_text(row: dict) -> str:
     """Names a row's operation, with its topology unless it is an all-reduce: gossip on ring."""
     if row["operation"].startswith("all_reduce"):

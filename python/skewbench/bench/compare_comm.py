@@ -58,6 +58,8 @@ def comparison(a: CommResult, b: CommResult) -> str:
     counts = collections.Counter(row[-1] for table in tables for row in table.rows)
 
     notes = ["median of the slowest rank's time; B / A by the 95 % intervals of both medians: SAME is within 5 %"]
+    if any(left["timing"] != "default" for left, _ in pairs):
+        notes.append("with --timing, a time is the mean over the ranks instead")
     notes.append("the intervals cover variation within a run, not between runs, so repeat a run to see its noise")
     notes += noise_notes([row for pair in pairs for row in pair])
     notes += [f"{word}: {meaning}" for word, meaning in UNLIKE.items() if counts[word]]
@@ -114,23 +116,29 @@ def _is_judged(a: dict, b: dict) -> bool:
 
 
 def _pairs(a: list[dict], b: list[dict]) -> list[tuple[dict, dict]]:
-    """Pairs the rows of the same case on as many hosts, if both files say so. Repeats are paired in their order."""
+    """Pairs the rows of the same case on as many hosts, if both files say so. Repeats are paired in their order.
+
+    A row gets one of another timing only if the other file has none of its own.
+    """
     axes = (*AXES, "hosts") if all(row["hosts"] for row in a + b) else AXES
     unpaired = collections.defaultdict(list)
     for row in b:
         unpaired[tuple(row[axis] for axis in axes)].append(row)
-    pairs = []
-    for row in a:
-        candidates = unpaired[tuple(row[axis] for axis in axes)]
-        if candidates:
-            pairs.append((row, candidates.pop(0)))
-    return pairs
+    partners = {}
+    for needs_same_timing in (True, False):
+        for index, row in enumerate(a):
+            candidates = unpaired[tuple(row[axis] for axis in axes)]
+            fitting = [other for other in candidates if other["timing"] == row["timing"] or not needs_same_timing]
+            if fitting and index not in partners:
+                partners[index] = fitting[0]
+                candidates.remove(fitting[0])
+    return [(a[index], partners[index]) for index in sorted(partners)]
 
 
 def _table(pairs: list[tuple[dict, dict]]) -> layout.Block:
     first = pairs[0][0]
     workers = counted(first["workers"], "worker")
-    title = f"{comm_results.operation_text(first)}, {first['transport']}: {workers} on {comm_results.ranks_text(first)}"
+    title = f"{comm_results.method_text(first)}: {workers} on {comm_results.ranks_text(first)}"
     rows = [[comm_results.size_text(left["bytes"]), *_cells(left, right)] for left, right in pairs]
     return layout.Block(title, ["size", "A", "B", "B / A", ""], rows)
 

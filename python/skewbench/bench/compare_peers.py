@@ -26,7 +26,7 @@ class Pair:
 
 
 def _name(row: dict) -> str:
-    return row.get("peer") or f"{comm_results.operation_text(row)}, {row['transport']}"
+    return row.get("peer") or comm_results.method_text(row)
 
 
 def pairs(a: CommResult, b: CommResult) -> list[Pair]:

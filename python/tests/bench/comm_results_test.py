@@ -39,6 +39,9 @@ class CommResultsTest(FolderTest):
         self.assertRegex(self.compare(repeats, repeats), "B is 3 SAME$")
         self.assertRegex(self.compare(repeats, [row(rounds_per_sample=64)]), "B is 1 OTHER METHOD$")
         self.assertRegex(self.compare([row()], [row(timing="osu")]), "B is 1 OTHER METHOD$")
+        both = self.compare([row(timing="default"), row(timing="osu")], [row(timing="osu")])
+        self.assertRegex(both, "(?s)osu timing.*mean over the ranks")
+        self.assertNotIn("OTHER METHOD", both)
 
     def test_rows_are_matched_by_case(self):
         sizes = (4, 1000, 10**6, 64 * 10**6)

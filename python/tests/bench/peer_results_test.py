@@ -202,13 +202,13 @@ def test_peers_share_our_axes_and_their_means_meet_ours(read, tmp_path):
     assert speed_panel.lines[1].get_ydata()[-1] == pytest.approx(0.4096)
     tables = comm_report.tables(result)
     assert [cells[2:] for cells in tables["overview"].rows] == [["3.00", "20.0"], ["2.00", "10.0"], ["4.00", "-"]]
-    assert tables["peers"].rows == [["osu_allreduce float", "all_reduce, shared", "1.50x", "2.00x"]]
+    assert tables["peers"].rows == [["osu_allreduce float", "all_reduce, shared, osu timing", "1.50x", "2.00x"]]
 
 
 @pytest.mark.parametrize(
     "text, given, percent, message",
     [
-        (OSU, {}, 60, "slower by more than 60 % in 1 of 2 rows: all_reduce, shared at 4 KiB"),
+        (OSU, {}, 60, "slower by more than 60 % in 1 of 2 rows: all_reduce, shared, osu timing at 4 KiB"),
         (OSU, {"verdict": "NOISY", "reason": "busy"}, 500, "only 0 of 2 matching rows"),
         (OSU, {"verdict": "INCORRECT"}, 500, "a time in A, but none in B"),
         (OSU, {"workers": 4}, 500, "4 workers on 2 ranks"),
