@@ -36,7 +36,7 @@ def table(result: CommResult, width: int = WIDTH, all_series: bool = False) -> B
     title = f"{STATISTICS[column]} time of one round in microseconds"
     if own:
         workers = f"{counted(own[0]['workers'], 'worker')} on " if has_one_count else ""
-        title += f": {workers}{comm_results.ranks_text(own[0])}"
+        title += f"{'; ours' if peers else ''}: {workers}{comm_results.ranks_text(own[0])}"
     notes = [unique(comm_results.operation_text(row) for row in own if not row["operation"].startswith("all_reduce"))]
     if any(row["operation"] in ALL_REDUCES for row in own):
         notes.append("all_reduce has a fixed summation order; all_reduce_library is MPI's or NCCL's")
@@ -51,7 +51,7 @@ def table(result: CommResult, width: int = WIDTH, all_series: bool = False) -> B
     notes += comm_results.noise_notes(shown)
     others = len(result.rows) + len(result.peer_rows) - len(shown)
     if others and not all_series:
-        notes.append(f"not shown: {counted(others, 'row')}, which the report has")
+        notes.append(f"not shown: {counted(others, 'row')}, which the table of all rows has")
     return Block(title, header, rows, label_count, list(filter(None, notes)), name="overview")
 
 

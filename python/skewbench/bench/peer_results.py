@@ -61,6 +61,8 @@ def _runs(path: Path) -> list[Run]:
 
 
 def _read_own(path: Path) -> CommResult:
+    if path.is_dir():
+        raise Error(f"the folder {path} has no result of `bench comm`; name the logs of OSU or nccl-tests one by one")
     if path.is_file() and os.access(path, os.R_OK) and path.suffix != ".h5" and not comm_results.find([path]):
         raise Error(f"{path} is neither the HDF5 result of `bench comm`, nor the output of OSU or nccl-tests")
     return comm_results.read(path)
@@ -163,4 +165,9 @@ def closest(peer: dict, candidates: list[list[dict]]) -> list[list[dict]]:
 def counterparts(peer: dict, rows: list[dict]) -> list[list[dict]]:
     """Returns our series of sizes that time the operation of a peer's row, in float32 and in the closest setting."""
     operations = ("all_reduce", "all_reduce_library") if peer["operation"] == "all_reduce" else ("exchange",)
-    return closest(peer, grouped([row for row in rows if row["operation"] in operations], *comm_results.SERIES))
+    alike = [row for row in rows if row["operation"] in operations and not _only_passes_pointers(row)]
+    return closest(peer, grouped(alike, *comm_results.SERIES))
+
+
+def _only_passes_pointers(row: dict) -> bool:
+    return row["operation"] == "exchange" and comm_results.has_times(row) and math.isnan(comm_results.busbw(row))

@@ -36,7 +36,7 @@ class Kind:
 
 def _comm_tables(files: list[Path]) -> dict[str, layout.Block]:
     blocks = comm_report.tables(peer_results.read(files))
-    main = "codecs" if "codecs" in blocks else "rows"
+    main = next(name for name in ("peers", "codecs", "rows") if name in blocks)
     return {main: blocks[main], **blocks}
 
 

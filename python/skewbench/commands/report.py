@@ -103,8 +103,8 @@ def command(
         if out or figure_formats:
             raise Error("--columns and --no-notes print one table and write no files, so omit --out and --figures")
         format = format or "text"
-    if figure_formats and (format or table_name):
-        raise Error("--format and --table write no files, so omit them or --figures")
+    if (out or figure_formats) and (format or table_name):
+        raise Error("--format and --table print one table and write no files, so omit them, or --out and --figures")
 
     def show(block: layout.Block) -> None:
         layout.show(*layout.trimmed([block], columns, no_notes), format=format or "text")

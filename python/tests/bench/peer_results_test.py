@@ -220,6 +220,18 @@ def test_a_tolerance_needs_reliable_rows_of_like_settings(read, tmp_path, text, 
         compare_peers.require_within(read(text), peer_results.read([our_file(tmp_path, **given)]), percent)
 
 
+def test_an_exchange_of_pointers_is_compared_with_no_peer():
+    peer = {"operation": "exchange", "memory": "host", "ranks": None, "hosts": None}
+    settings = {"operation": "exchange", "timing": "osu", "hosts": 1, "t_mean_s": 1e-6}
+    rows = [row(transport="auto", busbw=math.nan, **settings), row(transport="neighbours", busbw=1e9, **settings)]
+    assert peer_results.counterparts(peer, rows) == [rows[1:]]
+
+
+def test_a_folder_of_logs_is_refused_with_advice(tmp_path):
+    with pytest.raises(Error, match="name the logs of OSU or nccl-tests one by one"):
+        peer_results.read([tmp_path])
+
+
 def test_two_peers_are_compared_series_by_series(read):
     a, b = read(NCCL), read(NCCL.replace("float", "int32"))
     assert [[each["peer"] for each in pair.rows[0]] for pair in compare_peers.pairs(a, b)] == [
@@ -245,3 +257,5 @@ def test_the_commands_take_a_peer_alone_or_beside_our_result(cli, tmp_path):
     assert re.search(r"4 KiB +20.0 us +10.0 us +0.50x\n", output)
     assert "--timing osu" in output and "2 of 2 matching rows" in output
     assert max(map(len, output.splitlines())) <= 80
+    assert "osu_allreduce float" in cli("report", "ours.h5", name, "--format", "markdown").stdout
+    assert "write no files" in cli("report", name, "--format", "latex", "--out", "table.tex", code=1).stderr
