@@ -322,6 +322,7 @@ def differences(stored_run: StoredRun, run: Run) -> list[str]:
     A digest includes the simulated time. So for runs of different clocks, only the other stored values count.
     """
     rows = [stored_run.row, to_row(run)]
+    rows = [row | {"recorded": ";".join(sorted(row["recorded"].split(";")))} for row in rows]  # a row has any order
     if stored_run.has_old_clock != run.has_old_clock:
         rows = [_without(row, CLOCK) | {"digest": ""} for row in rows]
     for optional in (WORST_CLASS, WORST_TO_END):

@@ -70,6 +70,8 @@ def test_the_worst_class_is_stored_and_changes_no_digest(make_run):
     assert np.isnan(metrics.metric_value(before, "worst_class")) and now.recorded.keys() == before.recorded.keys()
     assert stored.differences(before, run) == stored.differences(now, run) == []
     assert stored.differences(now, make_run(by_class=np.zeros((2, 10)))) == ["recorded"]
+    reordered = now.row | {"recorded": ";".join(reversed(now.row["recorded"].split(";")))}
+    assert reordered != now.row and stored.differences(stored.StoredRun(reordered, stored.FOLDER), run) == []
 
 
 def test_the_worst_worker_is_chosen_after_averaging_over_evaluations(make_run):
