@@ -125,7 +125,7 @@ def _rows_table(rows: list[dict]) -> Block:
         "to other hosts: the bytes that the busiest host sends, in vectors of this size",
         *comm_results.noise_notes(rows),
     ]
-    return Block("All rows", list(cells[0]), [list(row.values()) for row in cells], 3, notes)
+    return Block("All rows", list(cells[0]), [list(row.values()) for row in cells], 2, notes)
 
 
 def _peer_rows_table(rows: list[dict]) -> Block:

@@ -21,7 +21,10 @@ OTHER_SUFFIXES = (".h5", ".toml")  # of results and sweeps, which may be large
 
 def find(source: Path) -> list[Path]:
     """Returns the results of comm_bench in a file or folder, or a file that has output of OSU or nccl-tests."""
-    return [source] if is_peer_output(source) else comm_results.find([source])
+    if is_peer_output(source):
+        return [source]
+    has_same_rows = source.suffix in (".csv", ".jsonl") and source.is_file()  # as the HDF5 file beside it
+    return comm_results.find([source.with_suffix(".h5") if has_same_rows else source])
 
 
 def is_peer_output(path: str | Path) -> bool:

@@ -227,6 +227,12 @@ def test_an_exchange_of_pointers_is_compared_with_no_peer():
     assert peer_results.counterparts(peer, rows) == [rows[1:]]
 
 
+def test_the_csv_of_a_benchmark_stands_for_its_result(tmp_path):
+    result = our_file(tmp_path)
+    result.with_suffix(".csv").write_text("case,verdict\n")
+    assert peer_results.find(result.with_suffix(".csv")) == [result]
+
+
 def test_a_folder_of_logs_is_refused_with_advice(tmp_path):
     with pytest.raises(Error, match="name the logs of OSU or nccl-tests one by one"):
         peer_results.read([tmp_path])
