@@ -151,9 +151,9 @@ def _add_facts(result: ComputeResult, facts: dict) -> None:
 def _add_kernels(result: ComputeResult, path: Path, facts: dict, records: list[dict]) -> None:
     """Adds the rows of one run. Only these are compared with each other, since a machine's speed varies."""
     rows = [_kernel_row(record, facts) | {"file": path} for record in records]
-    for rivals in grouped(rows, "operation", "shape", "n", "place", "cache"):
-        for row in rivals:
-            row["baseline"] = _baseline(row, rivals)
+    for same_case in grouped(rows, "operation", "shape", "n", "place", "cache"):
+        for row in same_case:
+            row["baseline"] = _baseline(row, same_case)
     result.kernels += rows
     _add_facts(result, facts)
 
@@ -183,14 +183,14 @@ def _kernel_row(record: dict, facts: dict) -> dict:
     return row
 
 
-def _baseline(row: dict, rivals: list[dict]) -> dict | None:
+def _baseline(row: dict, same_case: list[dict]) -> dict | None:
     """Returns the fastest library row that is at least as precise. Where no library was tried, it is our version 1."""
     if not is_ours(row) or not has_time(row):
         return None
-    candidates = [rival for rival in rivals if not is_ours(rival)]
-    candidates = candidates or [rival for rival in rivals if rival["version"] == "v1" and rival is not row]
-    fair = [rival for rival in candidates if has_time(rival) and rival["precision"] in ("fp32", row["precision"])]
-    return min(fair, key=lambda rival: rival["t_p50_s"], default=None)
+    candidates = [other for other in same_case if not is_ours(other)]
+    candidates = candidates or [other for other in same_case if other["version"] == "v1" and other is not row]
+    fair = [other for other in candidates if has_time(other) and other["precision"] in ("fp32", row["precision"])]
+    return min(fair, key=lambda other: other["t_p50_s"], default=None)
 
 
 def is_ours(row: dict) -> bool:
