@@ -145,7 +145,7 @@ def test_refusals(example, arguments, expected_message):
 
 def test_the_guide_quotes_noloco():
     guide = (ROOT / "docs/own_algorithm.md").read_text(encoding="utf-8")
-    (quote,) = re.findall(r"# the step of noloco.py, with w.is_last_step added\n(.*?)```", guide, re.S)
+    (quote,) = re.findall(r"# the step of noloco.py, plus a condition on w.is_last_step\n(.*?)```", guide, re.S)
     quote = quote.replace(" and not w.is_last_step", "")
     assert textwrap.indent(quote, "    ") in (EXAMPLES / "noloco.py").read_text(encoding="utf-8")
 
