@@ -24,7 +24,8 @@ fs::path find_file(const std::string& path, const std::string& folder) {
     REQUIRE(fs::is_regular_file(place, error), "{} is not a file", place.string());
     return place;
   }
-  fail("{} is missing{}; check the path, or specify its folder with --data", path, folder.empty() ? "" : " in " + folder);
+  fail("{} is missing{}; check the path, or specify its folder with --data", path,
+       folder.empty() ? "" : " in " + folder);
 }
 
 /// Returns the length of a name without its optional "@1a2b3c4d" suffix.

@@ -109,5 +109,5 @@ def test_a_page_fits_a_phone_and_loads_nothing_from_other_hosts(site, browser_pa
 def test_a_phone_shows_the_results_on_skewed_data(site, browser_page):
     browser_page.set_viewport_size({"width": 390, "height": 800})
     browser_page.goto((site / "index.html").as_uri())
-    column = browser_page.locator("th", has_text="classes").bounding_box()
+    column = browser_page.locator("th", has_text="sorted by label").bounding_box()
     assert column["x"] + column["width"] <= 390
