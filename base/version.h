@@ -3,6 +3,6 @@
 
 namespace skewbench {
 
-inline constexpr const char* kVersion = "3.0.0";
+inline constexpr const char* kVersion = "4.0.0";
 
 }  // namespace skewbench
