@@ -10,7 +10,7 @@
 
 #include "base/error.h"
 #include "base/partial_file.h"
-#include "base/version.h"
+#include "base/program_help.h"
 #include "partitions/datasets/data_warnings.h"
 #include "partitions/datasets/dataset.h"
 #include "partitions/datasets/dataset_name.h"
@@ -129,7 +129,7 @@ void run(const Options& options) {
 int main(int argc, char** argv) {
   H5dont_atexit();  // HDF5's exit handler crashes on a file that a full disk kept open
   CLI::App app("Splits a training set over workers and shows the classes of each.");
-  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
+  skewbench::set_help_and_version(app);
   Options options;
   describe(app, options);
   try {

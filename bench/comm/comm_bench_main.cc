@@ -24,7 +24,7 @@
 #include <tuple>
 
 #include "base/compare.h"
-#include "base/version.h"
+#include "base/program_help.h"
 #include "bench/comm/limits.h"
 #include "bench/comm/links.h"
 #include "bench/comm/measure.h"
@@ -94,7 +94,7 @@ void parse(CLI::App& app, int argc, char** argv, CommandLine& line) {
   std::string timing = Case().timing_name();
   const auto positive = CLI::Range(1, 100'000'000).description("POSITIVE");
   app.option_defaults()->ignore_case();
-  app.set_version_flag("--version", std::string("skewbench ") + kVersion);
+  set_help_and_version(app);
   const auto axis = [&](const char* name, auto& values, const std::string& description) {
     return app.add_option(name, values, description)->delimiter(',');
   };

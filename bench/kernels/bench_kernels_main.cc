@@ -25,7 +25,7 @@
 #include "base/error.h"
 #include "base/names.h"
 #include "base/partial_file.h"
-#include "base/version.h"
+#include "base/program_help.h"
 #include "bench/harness/environment.h"
 #include "bench/kernels/operations.h"
 #include "bench/kernels/peaks.h"
@@ -237,7 +237,7 @@ int main(int argc, char** argv) {
   omp_set_num_threads(1);
   bench_kernels::CommandLine line;
   CLI::App app("Times each kernel on the host and on a CUDA device.", "bench_kernels");
-  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
+  skewbench::set_help_and_version(app);
   bench_kernels::describe(app, line);
   std::string words;
   for (int i = 0; i < argc; ++i) words += (i ? " " : "") + std::string(argv[i]);

@@ -17,7 +17,7 @@
 #include <optional>
 #include <string>
 
-#include "base/version.h"
+#include "base/program_help.h"
 #include "bench/harness/environment.h"
 #include "bench/throughput/clock.h"
 #include "bench/throughput/speed.h"
@@ -161,7 +161,7 @@ int main(int argc, char** argv) {
   omp_set_num_threads(1);
   train::CommandLine line;
   CLI::App app("Measures the time and memory of training, relative to the measured peak.", "bench_train");
-  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
+  skewbench::set_help_and_version(app);
   train::describe(app, line);
   if (std::find(argv, argv + argc, std::string("--list")) != argv + argc) {  // needs no MPI
     for (const Named& model : train::list_models()) fmt::print("{}\n", model.name);

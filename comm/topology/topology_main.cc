@@ -12,7 +12,7 @@
 #include <sstream>
 
 #include "base/error.h"
-#include "base/version.h"
+#include "base/program_help.h"
 #include "comm/topology/comm_trace.h"
 #include "comm/topology/families.h"
 #include "comm/topology/network.h"
@@ -175,7 +175,7 @@ void replay(std::istream& input, const PlanOptions& options, const std::vector<s
 
 int main(int argc, char** argv) {
   CLI::App app("Prints edges, degrees, diameter, spectral gap and period of a topology.");
-  app.set_version_flag("--version", std::string("skewbench ") + skewbench::kVersion);
+  skewbench::set_help_and_version(app);
   app.option_defaults()->ignore_case();
   std::string name, mean_route = "fastest";
   PlanOptions options;

@@ -1,12 +1,13 @@
 """Commands, options and keys in any letter case, hints for wrong ones, and advice that can be pasted."""
 
+import re
 import shlex
 
 import pytest
 from click.testing import CliRunner
 
 from skewbench import Error, cli, paths
-from skewbench.launch import progress
+from skewbench.launch import launch, progress
 from skewbench.sweep.sweep_file import SweepFile
 
 
@@ -65,6 +66,16 @@ def test_a_missing_repeated_or_misspelt_option_is_refused(line, message):
 def test_values_with_dashes_and_options_that_may_be_repeated_pass(line):
     with pytest.raises((Error, OSError), match="absent.toml"):
         skewbench(line)
+
+
+@pytest.mark.parametrize("name", ["comm_bench", "bench_kernels", "bench_train", "topology", "partition"])
+def test_the_help_of_a_program_has_one_layout_with_every_cli11(name):
+    if not (paths.BUILD / "bin" / name).exists():
+        pytest.skip("needs the programs")
+    text = launch.output(paths.program(name), "--help")
+    assert text.splitlines()[1].startswith("Usage: ")
+    assert re.search(r"\n\nOptions:\n  -h,--help {19}Print.*\n  --version {19}Display", text)
+    assert name != "comm_bench" or "\nTransports:\n  auto        Shared" in text
 
 
 def test_the_table_of_local_accuracy_can_be_printed_alone():
