@@ -48,7 +48,8 @@ def driver() -> str:
 def resolve_case(options: Sequence[str]) -> str:
     """Validates the options and returns their case string. Exits with the driver's code if it rejects them."""
     program = driver()
-    check = subprocess.run([program, *options, "--show-case"], capture_output=True, text=True, errors="replace")
+    command = [program, *options, "--show-case"]
+    check = subprocess.run(command, env=launch.query_environment(), capture_output=True, text=True, errors="replace")
     sys.stderr.write(error_text(check.stderr))
     if check.returncode != 0:
         sys.exit(check.returncode)

@@ -31,6 +31,8 @@ PLACES = (
 _OUTER_RANK = re.compile(
     r"SLURM_(STEP_NUM_TASKS|STEP_ID|PROCID|LOCALID)|PMI_(FD|PORT|ID|JOBID|RANK|SIZE)|PMIX_(ID|NAMESPACE|RANK|SERVER_.*)"
 )
+# Some MPIs link UCX, which spends 0.4 s of each start on memory hooks that only its own transports need.
+_NO_UCX_HOOKS = {"UCX_MEM_EVENTS": "no"}
 
 
 def _one_host_settings(on_device: bool) -> dict[str, str]:
@@ -40,6 +42,8 @@ def _one_host_settings(on_device: bool) -> dict[str, str]:
     }
     if not on_device:  # most clusters read device memory through UCX, which ob1 excludes
         settings["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
+        if os.environ.get("OMPI_MCA_pml", "ob1") == "ob1":
+            settings.update(_NO_UCX_HOOKS)
     if "SLURM_JOB_ID" in os.environ:  # else mpirun may ask for a job step, and wait for the cores that this step holds
         settings.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
     if not shutil.which("ssh"):  # Open MPI 4 would insist on it, and never use it
@@ -64,6 +68,11 @@ def environment(on_device: bool = False) -> dict[str, str]:
     token, _ = guard()
     values.update(os.environ, SKEWBENCH_OWNER=token)
     return {name: value for name, value in values.items() if not _OUTER_RANK.fullmatch(name)}
+
+
+def query_environment() -> dict[str, str]:
+    """Returns the environment for a program that answers a question, and sends no messages."""
+    return _NO_UCX_HOOKS | os.environ
 
 
 def _daemon_settings(launcher: str) -> dict[str, str]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from skewbench import Error, paths
+from skewbench.launch import launch
 from skewbench.sweep.driver_log import failure_reason
 
 TIMEOUT = 300  # seconds
@@ -100,6 +101,7 @@ def _query(flags: str, request: str = "") -> str:
         done = subprocess.run(
             [train, *flags.split()],
             input=request,
+            env=launch.query_environment(),
             capture_output=True,
             encoding="utf-8",
             errors="surrogateescape",

@@ -12,6 +12,7 @@ from pathlib import Path
 from unittest import mock
 
 import h5py
+import pytest
 
 from skewbench import Error
 from skewbench.hdf5_file import read_attributes
@@ -174,6 +175,21 @@ class Machines(FolderTest):
         self.assertEqual(launched("0,2,5", "train", "--workers", "16"), f"{min(16, processors.cores())} ob1")
         self.assertEqual(launched("0,1,2,3,4", "sweep", "run", self.folder / "gpu.toml"), "1 any")
         self.assertEqual(launched("0,2,5", "bench", "comm", "--memory", "host,device"), "3 any")
+
+
+@pytest.mark.parametrize(
+    ("variables", "on_device", "expected"),
+    [
+        ({}, False, "no"),
+        ({}, True, None),
+        ({"MPIRUN": "mpirun -H a,b"}, False, None),
+        ({"OMPI_MCA_pml": "ucx"}, False, None),
+        ({"UCX_MEM_EVENTS": "yes"}, False, "yes"),
+    ],
+)
+def test_ucx_keeps_its_memory_hooks_wherever_it_may_carry_messages(variables, on_device, expected):
+    with mock.patch.dict(os.environ, variables, clear=True):
+        assert launch.environment(on_device).get("UCX_MEM_EVENTS") == expected
 
 
 class Leftovers(unittest.TestCase):
