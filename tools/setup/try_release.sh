@@ -7,7 +7,8 @@
 # and the time of each target, exits with its exit status and leaves nothing behind. Root only.
 #
 # The host's certificates, proxies and pip configuration are copied.
-# Environment: CI, as for make; MIRROR, a Debian mirror; TMPDIR, a folder with 3 GB free.
+# Environment: CI, as for make; MIRROR, a Debian mirror; TMPDIR, a folder with 6 GB free;
+# WITHOUT_ROOT=1 runs make as an ordinary user, with a copy of the host's micromamba.
 set -uo pipefail
 
 suite=${1:?"usage: try_release.sh bookworm|trixie [TARGET...]"}
@@ -19,12 +20,14 @@ stop() { say "$*" >&2; exit 1; }
 
 [ "$(id -u)" = 0 ] || stop "only root can make a system"
 command -v debootstrap >/dev/null || stop "debootstrap is missing: apt-get install debootstrap"
+[ -z "${WITHOUT_ROOT:-}" ] || command -v micromamba >/dev/null || stop "WITHOUT_ROOT needs micromamba on the PATH"
+[[ -z ${WITHOUT_ROOT:-} || " $targets " != *" pip "* ]] || stop "the target pip installs libraries with apt, so it needs root"
 unshare --mount --pid --fork true || stop "no mount and process namespaces here, and nothing else cleans up surely"
 
 # Runs as process 1 of private namespaces. When it exits, the kernel kills its children and removes its mounts.
 # The mounts are invisible outside, so removing the folder cannot reach through them.
 try() {
-  local target code name settings=()
+  local target code name settings=() user=root home=$HOME
   local files=(/etc/hosts /etc/ssl/certs /usr/local/share/ca-certificates /etc/pip.conf "$HOME"/.{config/pip,pip})
   say "making a bare $suite in $system"
   debootstrap --variant=minbase --include=git,make,g++,ca-certificates "$suite" "$system" ${MIRROR:-} >"$log" 2>&1 ||
@@ -40,12 +43,17 @@ try() {
     tar -chP --null -T - 2>/dev/null | chroot "$system" tar -xP
   mkdir -p "$system/$HOME"
   git clone -q "$root" "$system/skewbench" || stop "cannot clone $root"
+  if [ -n "${WITHOUT_ROOT:-}" ]; then
+    user=user home=/home/user
+    install "$(command -v micromamba)" "$system/usr/local/bin" && chroot "$system" useradd --create-home $user &&
+      chroot "$system" chown -R $user: /skewbench || stop "cannot add a user"
+  fi
   say "the system took $SECONDS s; the log is $log"
 
   for target in ${targets:-run}; do
     SECONDS=0
-    env -i HOME="$HOME" PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin ${settings[@]+"${settings[@]}"} \
-      chroot "$system" sh -ec "$(commands "$target")" 2>&1 |
+    env -i HOME="$home" PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin ${settings[@]+"${settings[@]}"} \
+      chroot --userspec $user:$user "$system" sh -ec "$(commands "$target")" 2>&1 |
       while IFS= read -r line; do printf '%4d %s\n' $SECONDS "$line"; done >"$log"
     code=$?
     tail -n $([ $code = 0 ] && echo 40 || echo +1) "$log"
