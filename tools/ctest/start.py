@@ -19,6 +19,7 @@ from skewbench.launch import cleanup, launch, mpi_launcher
 DEFAULTS = {
     "OMPI_MCA_mpi_yield_when_idle": "1",  # a spinning rank may keep the core from the rank that it waits for
     "OPENBLAS_NUM_THREADS": "1",  # NumPy's threads spin at each start of Python
+    "UCX_MEM_EVENTS": "no",  # UCX's memory hooks would delay each start of the driver
     "ASAN_OPTIONS": "detect_leaks=0",  # Open MPI leaks at start-up
 }
 

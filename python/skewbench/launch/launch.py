@@ -42,8 +42,6 @@ def _one_host_settings(on_device: bool) -> dict[str, str]:
     }
     if not on_device:  # most clusters read device memory through UCX, which ob1 excludes
         settings["OMPI_MCA_pml"] = "ob1"  # Open MPI would choose the same, 0.2 s later
-        if os.environ.get("OMPI_MCA_pml", "ob1") == "ob1":
-            settings.update(_NO_UCX_HOOKS)
     if "SLURM_JOB_ID" in os.environ:  # else mpirun may ask for a job step, and wait for the cores that this step holds
         settings.update(dict.fromkeys(("OMPI_MCA_ras", "OMPI_MCA_plm", "PRTE_MCA_ras", "PRTE_MCA_plm"), "^slurm"))
     if not shutil.which("ssh"):  # Open MPI 4 would insist on it, and never use it
@@ -96,7 +94,8 @@ def start_training(command: Sequence[str], env: dict[str, str], **options: Any) 
     Slurm and systemd may signal all processes of a job, and the launcher would then kill the ranks before they have
     saved a checkpoint. exec_launcher() of slurm_job.sh does the same.
     """
-    env = _daemon_settings(command[0]) | env
+    has_one_rank = Path(command[0]).name == "train"  # more ranks need a launcher
+    env = (_NO_UCX_HOOKS if has_one_rank else _daemon_settings(command[0])) | env
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, signal.SIGINT])
     try:
         return subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, start_new_session=True, **options)

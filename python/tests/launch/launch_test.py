@@ -178,18 +178,14 @@ class Machines(FolderTest):
 
 
 @pytest.mark.parametrize(
-    ("variables", "on_device", "expected"),
-    [
-        ({}, False, "no"),
-        ({}, True, None),
-        ({"MPIRUN": "mpirun -H a,b"}, False, None),
-        ({"OMPI_MCA_pml": "ucx"}, False, None),
-        ({"UCX_MEM_EVENTS": "yes"}, False, "yes"),
-    ],
+    ("program", "variables", "expected"),
+    [("train", {}, "no"), ("mpirun", {}, "unset"), ("train", {"UCX_MEM_EVENTS": "yes"}, "yes")],
 )
-def test_ucx_keeps_its_memory_hooks_wherever_it_may_carry_messages(variables, on_device, expected):
+def test_only_a_single_rank_does_without_the_memory_hooks_of_ucx(tmp_path, program, variables, expected):
+    write_file(tmp_path / program, '#!/bin/sh\necho "${UCX_MEM_EVENTS:-unset}"\n', executable=True)
     with mock.patch.dict(os.environ, variables, clear=True):
-        assert launch.environment(on_device).get("UCX_MEM_EVENTS") == expected
+        started = launch.start_training([str(tmp_path / program)], launch.environment(), stdout=subprocess.PIPE)
+    assert started.communicate()[0].decode().strip() == expected
 
 
 class Leftovers(unittest.TestCase):
