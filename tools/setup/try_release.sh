@@ -6,7 +6,7 @@
 # the guide to `pip install .`, and trains from another folder. Prints the last lines (all, after a failure)
 # and the time of each target, exits with its exit status and leaves nothing behind. Root only.
 #
-# The host's certificates, proxies and pip configuration are copied.
+# The host's certificates and proxies are copied, and so is its configuration of pip and conda.
 # Environment: CI, as for make; MIRROR, a Debian mirror; TMPDIR, a folder with 6 GB free;
 # WITHOUT_ROOT=1 runs make as an ordinary user, with a copy of the host's micromamba.
 set -uo pipefail
@@ -20,15 +20,15 @@ stop() { say "$*" >&2; exit 1; }
 
 [ "$(id -u)" = 0 ] || stop "only root can make a system"
 command -v debootstrap >/dev/null || stop "debootstrap is missing: apt-get install debootstrap"
-[ -z "${WITHOUT_ROOT:-}" ] || command -v micromamba >/dev/null || stop "WITHOUT_ROOT needs micromamba on the PATH"
-[[ -z ${WITHOUT_ROOT:-} || " $targets " != *" pip "* ]] || stop "the target pip installs libraries with apt, so it needs root"
+[ "${WITHOUT_ROOT:-}" != 1 ] || command -v micromamba >/dev/null || stop "WITHOUT_ROOT needs micromamba on the PATH"
+[[ ${WITHOUT_ROOT:-} != 1 || " $targets " != *" pip "* ]] || stop "the target pip installs libraries with apt, so it needs root"
 unshare --mount --pid --fork true || stop "no mount and process namespaces here, and nothing else cleans up surely"
 
 # Runs as process 1 of private namespaces. When it exits, the kernel kills its children and removes its mounts.
 # The mounts are invisible outside, so removing the folder cannot reach through them.
 try() {
   local target code name settings=() user=root home=$HOME
-  local files=(/etc/hosts /etc/ssl/certs /usr/local/share/ca-certificates /etc/pip.conf "$HOME"/.{config/pip,pip})
+  local files=(/etc/hosts /etc/ssl/certs /usr/local/share/ca-certificates /etc/pip.conf "$HOME"/.{config/pip,pip,condarc,mambarc})
   say "making a bare $suite in $system"
   debootstrap --variant=minbase --include=git,make,g++,ca-certificates "$suite" "$system" ${MIRROR:-} >"$log" 2>&1 ||
     { tail -n 5 "$log"; stop "debootstrap failed"; }
@@ -43,9 +43,9 @@ try() {
     tar -chP --null -T - 2>/dev/null | chroot "$system" tar -xP
   mkdir -p "$system/$HOME"
   git clone -q "$root" "$system/skewbench" || stop "cannot clone $root"
-  if [ -n "${WITHOUT_ROOT:-}" ]; then
+  if [ "${WITHOUT_ROOT:-}" = 1 ]; then
     user=user home=/home/user
-    install "$(command -v micromamba)" "$system/usr/local/bin" && chroot "$system" useradd --create-home $user &&
+    install "$(command -v micromamba)" "$system/usr/local/bin" && chroot "$system" useradd --create-home --skel "$HOME" $user &&
       chroot "$system" chown -R $user: /skewbench || stop "cannot add a user"
   fi
   say "the system took $SECONDS s; the log is $log"
