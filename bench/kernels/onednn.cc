@@ -123,7 +123,8 @@ struct BatchNorm {
     };
     const auto description = std::apply(with_descriptors, std::tuple_cat(std::tuple(data, data), since_3(data)));
     Call call = with_inputs(description);
-    call.bind(DNNL_ARG_SHIFT, arrays.at("gamma"));  // oneDNN 2 requires a shift, which it does not read
+    // oneDNN 2 requires a shift, which it does not read, and 3.7 refuses one.
+    if constexpr (!dnnl_support::kVersion3) call.bind(DNNL_ARG_SHIFT, arrays.at("gamma"));
     call.bind(DNNL_ARG_DIFF_DST, arrays.at("dy"), data);
     call.bind(DNNL_ARG_DIFF_SRC, arrays.at("dx"), data);
     call.bind(DNNL_ARG_DIFF_SCALE, arrays.at("dgamma"));
