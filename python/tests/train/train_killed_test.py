@@ -71,7 +71,8 @@ class Termination(RunTest):
             edges = EDGE.findall(reports[rank])
             self.assertLessEqual({int(own) for own, _ in edges}, WORKERS_OF[rank], output)
             waits[rank] = {other for other in range(RANKS) for _, worker in edges if int(worker) in WORKERS_OF[other]}
-            if not edges:  # it waits for a poll for signals or divergence
+            has_resumed = culprit in reports and "is computing" in reports[rank]  # the launcher wakes a stopped rank
+            if not edges and not has_resumed:  # it waits for a poll for signals or divergence
                 self.assertRegex(reports[rank], "^waits in MPI_(All|Wait)", output)
         blocked = {culprit}
         for _ in waits:
