@@ -9,7 +9,7 @@ target_link_libraries(tests_headers PRIVATE GTest::gtest)
 objects(test_main tests GTest::gtest kernels/testing/test_main.cc)
 add_custom_target(host_tests)
 add_custom_target(gpu_tests)
-add_custom_target(tests ALL DEPENDS host_tests ${PROGRAMS_ON_CPU})
+add_custom_target(tests ALL DEPENDS host_tests gpu_tests ${PROGRAMS_ON_CPU})
 file(WRITE ${PROJECT_BINARY_DIR}/stamps/test_programs "")  # the programs and links that the bundle takes
 
 # Links the objects of `unit` into BUILD/`folder`, and makes that a part of the target `group`.

@@ -46,16 +46,6 @@ class TouchedBytes {
 
 }  // namespace
 
-void Counts::add(const Counts& other) {
-  instructions += other.instructions;
-  global_bytes_read += other.global_bytes_read;
-  global_bytes_written += other.global_bytes_written;
-  distinct_bytes_read += other.distinct_bytes_read;
-  distinct_bytes_written += other.distinct_bytes_written;
-  sectors.add(other.sectors);
-  wavefronts.add(other.wavefronts);
-}
-
 void count_access(Counts& counts, uint32_t launch, uint64_t address, uint32_t bytes, Access access) {
   static TouchedBytes read, written;
   const uint64_t offset = address - device_base;

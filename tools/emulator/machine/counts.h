@@ -32,7 +32,15 @@ struct Counts {
   /// Passes through the 32 banks of shared memory. Those beyond the ideal are bank conflicts.
   Transactions wavefronts;
 
-  void add(const Counts& other);
+  void add(const Counts& other) {
+    instructions += other.instructions;
+    global_bytes_read += other.global_bytes_read;
+    global_bytes_written += other.global_bytes_written;
+    distinct_bytes_read += other.distinct_bytes_read;
+    distinct_bytes_written += other.distinct_bytes_written;
+    sectors.add(other.sectors);
+    wavefronts.add(other.wavefronts);
+  }
 };
 
 /// Enables counting for subsequent launches, which slows them down.
