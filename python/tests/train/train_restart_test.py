@@ -9,7 +9,6 @@ import shutil
 import signal
 import struct
 import time
-from pathlib import Path
 
 from skewbench.launch import launch, mpi_launcher, signals
 from skewbench.results.results_file import UnreadableResult, read_run
@@ -51,11 +50,7 @@ class Restart(RunTest):
         return unwrapped(output)
 
     def ranks(self, process):
-        return [
-            member
-            for member in signals.session_members(process.pid)
-            if Path(f"/proc/{member}/comm").read_text() == "train\n"
-        ]
+        return signals.local_ranks(process.pid)
 
     def kill(self, process, victim):
         """Sends SIGKILL to a rank, the launcher or the whole job, and checks that all processes exit."""
