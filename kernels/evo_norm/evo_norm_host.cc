@@ -87,8 +87,7 @@ void sum_channels(const Problem& problem, Scratch& scratch, const Term& term) {
     Float<width> total[kTerms];
     sum_pixels<kTerms, width>(
         problem.pixels,
-        [&](int64_t p, Float<width>* sums) __attribute__((always_inline)) { term(width, p * c + first, sums, first); },
-        total);
+        [&](int64_t p, auto* sums) __attribute__((always_inline)) { term(width, p * c + first, sums, first); }, total);
     for (int t = 0; t < kTerms; ++t) store(scratch.sums.data() + t * c + first, total[t]);
   });
 }
