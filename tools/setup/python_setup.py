@@ -19,9 +19,9 @@ from skewbench.paths import BUILD, ROOT
 SETUP = ROOT / "tools/setup"
 PIP_INSTALL = "-I -m pip install -q --disable-pip-version-check --no-input --no-compile --no-user --prefer-binary"
 NO_DEVICE = 100  # CUDA's error code
-# PyPI's PyTorch is built with CUDA 13, which needs at least these. Other machines get PyTorch's own build for CUDA 12.
+# PyPI's PyTorch is built with CUDA 13, which needs at least these. Other machines get an older release for CUDA 12.
 CUDA_13_ARCHITECTURE, CUDA_13_DRIVER = 75, 580
-CUDA_12_BUILD = "cu126"
+CUDA_12_RELEASE, CUDA_12_BUILD = "2.13.0", "cu126"
 CUDA_12_NEWEST_ARCHITECTURE = 90  # of that build; see the support matrix in PyTorch's RELEASE.md
 
 
@@ -84,7 +84,7 @@ def install_for_gpu(pip: list[str], site: Path, cuda: str) -> None:
     """Installs PyTorch with NVIDIA's libraries, and removes what is left of their stubs."""
     requirements = (SETUP / "pytorch.txt").read_text()
     if cuda == "CUDA 12":
-        requirements = re.sub(r"(?m)^torch==[\d.]+", rf"\g<0>+{CUDA_12_BUILD}", requirements)
+        requirements = re.sub(r"(?m)^torch\b.*", f"torch=={CUDA_12_RELEASE}+{CUDA_12_BUILD}", requirements)
         requirements += f"\n--extra-index-url https://download.pytorch.org/whl/{CUDA_12_BUILD}\n"
     output(*pip, "-c", SETUP / "requirements.txt", "-r", "/dev/stdin", input=requirements)
     for library in site.glob("nvidia/*/lib/*"):

@@ -29,7 +29,7 @@ if TYPE_CHECKING:  # figure_style must be the first to import Matplotlib
 MAX_NAMED_HOSTS = 16  # on an axis of the link matrix
 PEER_MARKERS = "x+1*"
 ORANGE = "#d55e00"
-HOLLOW = {"markersize": 6, "markerfacecolor": "white"}  # covers the marker of a noisy row
+HOLLOW: dict = {"markersize": 6, "markerfacecolor": "white"}  # covers the marker of a noisy row
 
 
 def drawings(result: CommResult) -> Iterator[tuple[str, Drawing]]:
@@ -223,7 +223,7 @@ def _codecs(costs: list[codec_costs.Cost]) -> Drawing:
     has_errors = any(cost.row["codec_error"] > 0 for cost in costs)
     figure, axes, _ = panels(1 + has_errors, "bytes, relative to float32", width=3.2, height=2.8, gap=0.9)
     families = list(dict.fromkeys(cost.label for cost in costs if not cost.has_codec))
-    styles = {
+    styles: dict[str, dict] = {
         name: style | {"linestyle": "", "markersize": 5}
         for name, style in zip(families, distinct_styles(len(families)))
     }
@@ -236,7 +236,7 @@ def _codecs(costs: list[codec_costs.Cost]) -> Drawing:
             style = styles[cost.label]
         name = cost.row["operation"].partition(":")[2] if cost.has_codec else "float32"
         name += "" if cost.is_verified else " (unverified)"
-        hollow = {"markerfacecolor": "white"} if why_noisy(cost.row) else {}
+        hollow: dict = {"markerfacecolor": "white"} if why_noisy(cost.row) else {}
         seconds = cost.row["t_p50_s"]
         axes[-1].plot(cost.bytes_fraction, seconds, **style | hollow)
         if name not in times or seconds > times[name][1]:

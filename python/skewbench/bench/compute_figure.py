@@ -52,10 +52,10 @@ def drawings(result: ComputeResult) -> Iterator[tuple[str, Drawing]]:
 
 def _plot(panel: plt.Axes, points: list[tuple[float, float, bool]], style: dict) -> None:
     """Plots (x, y, is_valid). Points that are not valid are hollow."""
-    for is_valid, hollow in ((True, {}), (False, {"markerfacecolor": "none"})):
+    for is_valid in (True, False):
         chosen = [point[:2] for point in points if point[2] == is_valid]
         if chosen:
-            panel.plot(*zip(*chosen), **style | hollow)
+            panel.plot(*zip(*chosen), **(style if is_valid else dict(style, markerfacecolor="none")))
 
 
 def _roofline(rows: list[dict]) -> Drawing:

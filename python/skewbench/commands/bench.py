@@ -26,7 +26,7 @@ def parse_counts(context: click.Context, option: click.Parameter, text: str | No
         return []
     if not re.fullmatch(r"[1-9]\d*(,[1-9]\d*)*", text):
         raise click.BadParameter(f"expected positive numbers, as in 2,4,8, not '{text}'")
-    return [RANKS.convert(count, option, context) for count in text.split(",")]
+    return [RANKS.convert(int(count), option, context) for count in text.split(",")]
 
 
 def benchmark(function: Callable[..., int]) -> Callable[..., None]:

@@ -162,7 +162,7 @@ def _download(url: str) -> bytes:
     except (OSError, ValueError, http.client.HTTPException) as error:
         reason = getattr(error, "reason", error)
         raise Error(f"the download of {url} failed: {reason}; try again, or pass a copy with --from") from None
-    return content
+    return bytes(content)
 
 
 def _verified_files(dataset: Dataset, source: Path | str, candidates: archives.Files) -> dict[str, bytes]:

@@ -30,7 +30,7 @@ plt.rcdefaults()  # a matplotlibrc in the current folder has been read anyway
 
 INK, QUIET = "#24292f", "#8c959f"  # the report replaces both by its own text colours, light or dark
 
-STYLE = {
+STYLE: dict = {
     "font.size": 9.5,
     "axes.titlesize": 10,
     "axes.labelsize": 9.5,

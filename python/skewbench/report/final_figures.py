@@ -14,7 +14,7 @@ from skewbench.report.progress_figures import accuracy_quantity, time_caption, t
 from skewbench.report.result_table import Grid, count_range
 from skewbench.report.skew_names import skew_name
 
-MARKER = {"markersize": 4.5}  # of a last value
+MARKER: dict = {"markersize": 4.5}  # of a last value
 CROSS: dict = {"marker": "x", "markersize": 6, "markeredgewidth": 1.8, "linestyle": "none", "zorder": 4}  # diverged
 CROSS_SPACING = 0.11  # inches
 TICK_CHARACTER = 0.065  # inches

@@ -102,7 +102,7 @@ def metric_value(run: Run, name: str, last: int = 1, epoch: float | None = None)
         return chance_level(run, metric)
     if epoch is not None:
         return math.nan
-    after_training = np.count_nonzero(run.rows["step"])
+    after_training = int(np.count_nonzero(run.rows["step"]))
     count = min(last, max(1, after_training))  # step 0 counts only if it is alone
     if metric == "worst" and count > 1:
         return float(run.worst_to_end()[-count])

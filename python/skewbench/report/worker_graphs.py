@@ -99,7 +99,7 @@ def class_styles(names: list[str]) -> dict[str, dict]:
 
 def has_slices(histogram: np.ndarray) -> bool:
     """Returns whether draw() shows a slice for each class, and not a blend."""
-    return np.count_nonzero(histogram) <= MAX_SLICES
+    return int(np.count_nonzero(histogram)) <= MAX_SLICES
 
 
 def draw(panel: plt.Axes, graph: Graph, histogram: np.ndarray | None) -> None:

@@ -278,7 +278,7 @@ def _check_structure(content: dict, path: Path | str) -> None:
             raise Error(f"{path}: '{key}' must be tables, [[{key}]]")
         if not isinstance(value, KEYS[key]) or isinstance(value, bool):
             raise Error(f"{path}: '{key}' has the wrong type")
-        if key in ("ranks", "timeout") and not value > 0:
+        if key in ("ranks", "timeout") and not content[key] > 0:
             raise Error(f"{path}: '{key}' must be positive, not {value}")
     require_at_most(MAX_RANKS, content.get("ranks", 1), "ranks", path)
     for key in ("name", "grid"):

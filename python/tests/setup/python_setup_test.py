@@ -38,7 +38,7 @@ def test_packages_are_added_once_and_none_is_replaced(clone, call, path_with_gpu
     stub = next(clone.glob("build/venv/lib/*/site-packages")) / "nvidia/cu13/lib/libcudnn.so.9"
     stub.parent.mkdir(parents=True)
     stub.symlink_to("none.so")
-    for driver, version in (("580.65.06", "1"), ("550.54.15", "1+cu126")):
+    for driver, version in (("580.65.06", "1"), ("550.54.15", f"{python_setup.CUDA_12_RELEASE}+cu126")):
         write_wheel(clone, "torch", version, "Requires-Dist: nvidia-cudnn\n")
         path = path_with_gpu("7.5", driver)
         assert "cannot use the GPU" in call(
