@@ -1,5 +1,5 @@
 # The libraries and programs of skewbench. The Makefile calls this build, and docs/install.md explains the settings.
-cmake_minimum_required(VERSION 3.25...3.31)
+cmake_minimum_required(VERSION 4.4)
 include(tools/cmake/settings.cmake)
 project(skewbench VERSION ${SKEWBENCH_VERSION} LANGUAGES CXX)
 

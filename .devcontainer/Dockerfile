@@ -1,6 +1,7 @@
 # A Debian with everything that `make run` would take from apt. docs/install.md has the commands.
 # The image holds no copy of the suite. Mount your clone at /skewbench, so that programs and results stay in it.
-FROM debian:13
+# Forky is the first Debian with GCC 16.
+FROM debian:forky
 
 COPY tools/setup/packages.debian /tmp/
 RUN apt-get update \

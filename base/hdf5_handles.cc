@@ -122,7 +122,7 @@ Handle open_input(const std::string& path) {
   if (file.is_open()) return file;
   reason = error_text();
   REQUIRE(
-      reason.find("already open for write") == reason.npos,
+      !reason.contains("already open for write"),
       "{} is open for writing in another program: close it there, or run 'h5clear -s' on it if that program was killed",
       path);
   REQUIRE(reason != std::strerror(ENOLCK), "{} is on a file system without locks: set HDF5_USE_FILE_LOCKING=FALSE",

@@ -57,7 +57,7 @@ FreeMemory free_on_host(Swap swap) {
   std::ifstream groups("/proc/self/cgroup");
   for (std::string id, controllers, place;
        std::getline(groups, id, ':') && std::getline(groups, controllers, ':') && std::getline(groups, place);) {
-    if (!controllers.empty() && fmt::format(",{},", controllers).find(",memory,") == std::string::npos) continue;
+    if (!controllers.empty() && !fmt::format(",{},", controllers).contains(",memory,")) continue;
     for (std::filesystem::path folder = fmt::format("/sys/fs/cgroup/{}{}", controllers, place); folder != "/sys/fs";
          folder = folder.parent_path())
       free = least_memory(free, {free_in_control_group(folder, free_swap), "the limit of the job or container"});

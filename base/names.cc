@@ -97,7 +97,7 @@ std::string nearest_name(std::string_view name, const std::vector<std::string>& 
   const std::string input = bare_name(name);
   std::string nearest;
   for (const std::string& candidate : known) {
-    const bool contains = input.size() >= 3 && bare_name(candidate).find(input) != std::string::npos;
+    const bool contains = input.size() >= 3 && bare_name(candidate).contains(input);
     if (contains && (nearest.empty() || candidate.size() < nearest.size())) nearest = candidate;
   }
   if (!nearest.empty()) return nearest;

@@ -48,7 +48,7 @@ std::string canonical_value(const std::string& component, const Parameter& param
     return fmt::format("{}", number);
   }
   const auto words = choices_of(parameter);
-  if (std::find(words.begin(), words.end(), value) == words.end()) fail_unknown(what, value, words);
+  if (!std::ranges::contains(words, value)) fail_unknown(what, value, words);
   return value;
 }
 
@@ -66,8 +66,7 @@ Parameters::Parameters(std::string_view component_name, const std::vector<Parame
     REQUIRE(!known.empty(), "{} has no parameters, but '{}' follows its name", component, text);
     REQUIRE(equals != std::string::npos, "a parameter of {} must be NAME=VALUE, not '{}'. Known: {}", component, part,
             fmt::join(known, ", "));
-    if (std::find(known.begin(), known.end(), name) == known.end())
-      fail_unknown("parameter of " + component, name, known);
+    if (!std::ranges::contains(known, name)) fail_unknown("parameter of " + component, name, known);
     REQUIRE(given.emplace(name, part.substr(equals + 1)).second, "{} of {} is given twice", name, component);
   }
   char separator = ':';

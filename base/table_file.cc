@@ -64,7 +64,7 @@ std::optional<Cells> take_row(std::string_view& text, char separator, const std:
     cells.push_back(*cell);
   }
   while (!cells.empty() && cells.back().empty()) cells.pop_back();
-  if (cells.size() != 1 || cells[0].find(separator) == std::string::npos) return cells;
+  if (cells.size() != 1 || !cells[0].contains(separator)) return cells;
   std::string_view whole_row = cells[0];  // a spreadsheet that expects another separator quotes it as one cell
   return take_row(whole_row, separator, is_text);
 }
@@ -126,7 +126,7 @@ std::string plain_number(const std::string& cell, const std::string& marks) {
   const std::size_t mark = number.find_first_of(",.");
   if (mark == number.npos) return number;
   if (mark != number.find_last_of(",.")) return cell;
-  const bool is_decimal = number[mark] == ',' ? marks == "," : marks.find(',') == marks.npos;
+  const bool is_decimal = number[mark] == ',' ? marks == "," : !marks.contains(',');
   REQUIRE(is_decimal || !may_group_thousands(number),
           "the '{}' in '{}' may mark decimals or thousands; write the number without it, or with one more decimal",
           number[mark], cell);
@@ -146,7 +146,7 @@ std::string decimal_marks(const std::vector<TableRow>& rows, const std::vector<T
       const std::string& cell = row.cells[i];
       const std::size_t mark = cell.find_last_of(",.");
       if (!columns[i].is_number || mark == cell.npos || may_group_thousands(cell)) continue;
-      if (marks.find(cell[mark]) == marks.npos) marks += cell[mark];
+      if (!marks.contains(cell[mark])) marks += cell[mark];
     }
   return marks;
 }
@@ -163,7 +163,7 @@ bool looks_like_row(std::string_view line, const TableHeader& header, const std:
   int numbers = 0;
   for (std::size_t i = 0; i < columns.size(); ++i) {
     if (!columns[i].is_number || cells[i].empty()) continue;
-    if (kDecimalDigits.find(cells[i][0]) == kDecimalDigits.npos) return false;
+    if (!kDecimalDigits.contains(cells[i][0])) return false;
     ++numbers;
   }
   return numbers >= 2;
@@ -199,7 +199,7 @@ class TableReader {
     while (!text_.empty()) {
       const std::string_view line = text_.substr(0, text_.find('\n'));
       text_.remove_prefix(std::min(line.size() + 1, text_.size()));
-      const bool may_be_header = bare_name(line).find(required[0]) != std::string::npos;
+      const bool may_be_header = bare_name(line).contains(required[0]);
       TableHeader header = as_header(may_be_header ? line : "", columns_);
       bool is_header = true;
       for (std::size_t i = 0; i < columns_.size(); ++i)

@@ -40,8 +40,7 @@ std::string read_text_file(const std::string& path, std::string_view what) {
   REQUIRE(!file.bad(), "cannot read {} '{}'", what, path);
   if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF"))
     REQUIRE(convert_from_utf16(bytes), "cannot decode {} '{}' as UTF-16; save it as UTF-8", what, path);
-  REQUIRE(bytes.find('\0') == bytes.npos, "{} '{}' contains zero bytes (\\x00); save it as plain text in UTF-8", what,
-          path);
+  REQUIRE(!bytes.contains('\0'), "{} '{}' contains zero bytes (\\x00); save it as plain text in UTF-8", what, path);
   for (std::size_t at = bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0; at < bytes.size(); ++at) {
     if (bytes[at] != '\r')
       text += bytes[at];

@@ -101,7 +101,7 @@ class ClassSearch {
     const int64_t count = std::ssize(order) - workers_ * (each_ - 1);
     if (count <= 1) return {{order, workers_, std::accumulate(sizes_.begin(), sizes_.end(), int64_t{0})}};
     std::vector<WorkerGroup> groups(static_cast<std::size_t>(count));
-    for (int64_t g = 0; WorkerGroup & group : groups) {
+    for (int64_t g = 0; WorkerGroup& group : groups) {
       group.workers = equal_shard_size(workers_, count, g++);
       for (; std::ssize(group.classes) <= group.workers * (each_ - 1); order.pop_back()) {
         group.classes.push_back(order.back());

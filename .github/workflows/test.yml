@@ -1,4 +1,4 @@
-# Runs .ci/run in the project's container, so that the compiler and the libraries are those of Debian 13.
+# Runs .ci/run in the project's container, so that the compiler and the libraries are those of Debian forky.
 # The tests that need nvcc or root are skipped. This workflow has not run on GitHub yet.
 name: test
 

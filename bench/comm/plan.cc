@@ -118,7 +118,7 @@ std::vector<Block> selected_blocks(const Selection& selection) {
 /// so there `auto`, which stages them through the host, replaces `neighbours`.
 Names default_transports(const Block& block, const std::string& memory) {
   if (memory == "host") return block.transports;
-  if (std::ranges::count(block.transports, "neighbours") > 0) return {"mpi", "nccl", "auto"};
+  if (std::ranges::contains(block.transports, "neighbours")) return {"mpi", "nccl", "auto"};
   return {"mpi", "nccl"};
 }
 
@@ -204,7 +204,7 @@ void add_series(std::vector<Case>& cases, Case config, const Block& block, const
     const bool is_large = ceil_div(config.workers, config.ranks) * bytes > kMaxDefaultBytesPerRank;
     if (given.empty() && is_large && bytes != block.sizes.front()) continue;
     config.bytes = bytes;
-    if (std::ranges::find(cases, config) == cases.end()) cases.push_back(config);
+    if (!std::ranges::contains(cases, config)) cases.push_back(config);
   }
 }
 
@@ -257,7 +257,7 @@ void add_blocks(std::vector<Case>& cases, const std::string& memory, const Selec
 
 bool Selection::uses_device() const {
   if (!cases.empty()) return std::ranges::any_of(cases, &Case::on_device);
-  return std::ranges::count(memory, "device") > 0;
+  return std::ranges::contains(memory, "device");
 }
 
 std::vector<Case> plan_cases(const Selection& selection, const std::vector<std::string>& hosts) {

@@ -167,8 +167,7 @@ void register_benchmarks(Runner& runner, const CommandLine& line) {
   for (const std::string& model : line.models)
     if (std::ranges::count(known, model) == 0) fail_unknown("model", model, known);
   for (const Shape& shape : shapes) {
-    if (!line.models.empty() && std::find(line.models.begin(), line.models.end(), shape.model) == line.models.end())
-      continue;
+    if (!line.models.empty() && !std::ranges::contains(line.models, shape.model)) continue;
     std::set<int64_t> batches(line.batches.begin(), line.batches.end());
     if (make_benchmarks(shape, *batches.begin()).empty()) batches = {1};  // the operation has no batch
     for (const int64_t n : batches)
@@ -213,7 +212,7 @@ int run(CommandLine line, const std::string& argv) {
     for (const std::string& name : runner.names()) fmt::print("{}\n", name);
     return 0;
   }
-  const auto is_pytorch = [](const std::string& name) { return name.find("/pytorch") != std::string::npos; };
+  const auto is_pytorch = [](const std::string& name) { return name.contains("/pytorch"); };
   const auto python =
       std::ranges::any_of(runner.names(), is_pytorch) ? pytorch::start(line.package) : pytorch::Status{};
   if (!line.out.empty())

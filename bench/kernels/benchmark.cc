@@ -32,7 +32,7 @@ int Benchmark::index_of(const std::string& array) const {
 
 void Benchmark::set_image_extents(const std::vector<std::string>& names, const std::vector<int64_t>& extents) {
   for (Array& array : arrays)
-    if (std::ranges::count(names, array.name) > 0) array.image_extents = extents;
+    if (std::ranges::contains(names, array.name)) array.image_extents = extents;
 }
 
 Addresses Benchmark::generate_inputs() {

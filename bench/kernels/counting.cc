@@ -8,7 +8,7 @@ namespace {
 std::vector<LaunchCount> recorded;  // on_launch takes a plain function
 
 void record(const cuda_on_cpu::LaunchReport& launch) {
-  const auto volume = [](const uint32_t(&size)[3]) { return static_cast<int64_t>(size[0]) * size[1] * size[2]; };
+  const auto volume = [](const uint32_t (&size)[3]) { return static_cast<int64_t>(size[0]) * size[1] * size[2]; };
   recorded.push_back({launch.kernel, volume(launch.grid), volume(launch.block),
                       static_cast<int64_t>(launch.counts.instructions),
                       static_cast<int64_t>(launch.counts.global_bytes_read),

@@ -59,9 +59,7 @@ Peaks larger(const Peaks& a, const Peaks& b) {
           std::max(a.tensor_flops_per_second, b.tensor_flops_per_second), a.measure};
 }
 
-bool uses_tensor_cores(const Variant& variant) {
-  return variant.on_device && variant.variant_name.find("tf32") != std::string::npos;
-}
+bool uses_tensor_cores(const Variant& variant) { return variant.on_device && variant.variant_name.contains("tf32"); }
 
 }  // namespace
 

@@ -380,7 +380,7 @@ bool Exchange::crosses(int64_t phase, int from) const {
 Slice Exchange::received(int handle, int from, int to) const {
   const ChannelState& channel = channels_[static_cast<std::size_t>(handle)];
   REQUIRE(channel.plan != nullptr, "channel {} has had no round", channel.spec.name);
-  REQUIRE(is_readable_ || std::ranges::find(active_channels_, handle) == active_channels_.end(),
+  REQUIRE(is_readable_ || !std::ranges::contains(active_channels_, handle),
           "channel {} is read before its round {} has ended", channel.spec.name, channel.round);
   const int edge = channel.plan->graph->edge_index(from, to);
   REQUIRE(edge >= 0 && placement_.hosts(to),

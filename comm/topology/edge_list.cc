@@ -30,8 +30,7 @@ std::string_view trimmed(std::string_view text) {
 std::string plain_edge_line(std::string_view line) {
   Cells cells = split_line(line);
   if (cells.size() == 3) std::ranges::replace(cells[2], ',', '.');
-  const bool has_comma =
-      std::ranges::any_of(cells, [](const std::string& cell) { return cell.find(',') != cell.npos; });
+  const bool has_comma = std::ranges::any_of(cells, [](const std::string& cell) { return cell.contains(','); });
   return has_comma ? std::string(line) : fmt::format("{}", fmt::join(cells, ","));
 }
 

@@ -77,7 +77,7 @@ Chosen<Algorithm> choose(const ConvolutionShape& shape, const char* what, std::i
                          const std::vector<Performance>& candidates, QueryWorkspace&& query_workspace) {
   if (shape.is_timed) return choose_fastest<Algorithm>(what, math_type(shape), candidates, query_workspace);
   for (const auto& entry : candidates) {
-    const bool is_allowed = std::find(allowed.begin(), allowed.end(), entry.algo) != allowed.end();
+    const bool is_allowed = std::ranges::contains(allowed, entry.algo);
     std::size_t bytes = 0;
     if (entry.status == CUDNN_STATUS_SUCCESS && entry.determinism == CUDNN_DETERMINISTIC && is_allowed &&
         query_workspace(entry.algo, &bytes) == CUDNN_STATUS_SUCCESS)

@@ -46,7 +46,7 @@ __global__ void __launch_bounds__(kLanes / kWidth)
       }
     }
   }
-  const auto reduce = [&](const double(&lane)[kWidth], double(&scratch)[kWarpsPerBlock], auto combine) {
+  const auto reduce = [&](const double (&lane)[kWidth], double (&scratch)[kWarpsPerBlock], auto combine) {
     return block_reduce(thread_reduce(lane, combine), scratch, combine);
   };
   const double chunk_result =

@@ -133,7 +133,7 @@ std::string without_dataset_checksum(const std::string& value) {
 
 std::string pin_published_dataset(const std::string& value) {
   const PublicDataset* dataset = find_public_dataset(value);
-  const bool is_published = dataset && !dataset->files[0].checksum.empty() && value.find('@') == value.npos;
+  const bool is_published = dataset && !dataset->files[0].checksum.empty() && !value.contains('@');
   return is_published ? value + kPublishedSuffix : value;
 }
 

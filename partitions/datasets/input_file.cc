@@ -59,7 +59,7 @@ std::string InputFile::read_text() {
     got = read_some(reinterpret_cast<std::byte*>(text.data() + old_size), kChunk);
     text.resize(old_size + static_cast<std::size_t>(got));
   }
-  REQUIRE(text.find('\0') == text.npos, "{} contains NUL bytes and may be UTF-16: save it as UTF-8", path_);
+  REQUIRE(!text.contains('\0'), "{} contains NUL bytes and may be UTF-16: save it as UTF-8", path_);
   if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
   return text;
 }

@@ -40,7 +40,7 @@ std::size_t name_length(const std::string& typed) {
 
 std::string canonicalize(std::string_view text) {
   // 0..1 is a range, not "0." and ".1".
-  if (text.find("file:") != text.npos || text.find("..") != text.npos) return std::string(text);
+  if (text.contains("file:") || text.contains("..")) return std::string(text);
   const char *at = text.data(), *const end = at + text.size();
   std::string canonical;
   while (at != end) {
@@ -55,8 +55,7 @@ std::string canonicalize(std::string_view text) {
       canonical += fmt::format("{}", number + 0.0);  // -0 is 0
     else
       canonical.append(at, number_end);
-    const char* const next = std::find_if(
-        number_end, end, [](char c) { return std::string_view(":,=x").find(c) != std::string_view::npos; });
+    const char* const next = std::find_if(number_end, end, [](char c) { return std::string_view(":,=x").contains(c); });
     const char* const rest = next == end ? end : next + 1;
     canonical.append(number_end, rest);
     at = rest;

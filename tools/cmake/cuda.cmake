@@ -98,7 +98,7 @@ function(cuda_kernels name)
     set(kept ${PROJECT_BINARY_DIR}/cuda/${path})
     set_source_files_properties(${source} PROPERTIES COMPILE_OPTIONS "--keep;--keep-dir=cuda/${path}")
     add_custom_command(OUTPUT ${kept}.ptx.cc COMMAND ptx_to_cpp ${kept}/${stem}.ptx -o ${kept}.ptx.cc VERBATIM
-      DEPENDS ptx_to_cpp "$<FILTER:$<TARGET_OBJECTS:${name}_device>,INCLUDE,/${stem}[.]cu[.]o$>" ${name}_device)
+      DEPENDS ptx_to_cpp "$<TARGET_OBJECTS:${name}_device,SOURCE_FILES:${PROJECT_SOURCE_DIR}/${source}>" ${name}_device)
     target_sources(${name}_translated PRIVATE ${kept}.ptx.cc)
   endforeach()
 endfunction()

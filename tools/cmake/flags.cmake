@@ -24,14 +24,11 @@ set(OPTIMIZE_reference -O2 CACHE STRING "For the references in plain loops")
 set(OPTIMIZE_translated -O2 CACHE STRING "For the emulator's translation of CUDA kernels")
 
 # A finding ends the program. Open MPI leaks at start-up, so run with ASAN_OPTIONS=detect_leaks=0.
-set(NO_FALSE_ALARM $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 if(SANITIZE)
   string(APPEND CMAKE_CXX_FLAGS " -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -g1")
-  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:${NO_FALSE_ALARM}>)
+  add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-maybe-uninitialized>)
   set(OPTIMIZE_compute -O1)
 endif()
-# After a precompiled header, GCC 12 warns falsely within <regex>.
-set(FLAGS_kernel_benchmarks_thin ${NO_FALSE_ALARM})
 
 set(PROCESSOR -march=${MARCH} -fno-math-errno -fno-trapping-math -fopenmp-simd)
 set(FLAGS_compute ${OPTIMIZE_compute} -g1 ${PROCESSOR})

@@ -6,7 +6,7 @@ include(GNUInstallDirs)
 # The names of our headers and archives are too common for the top of include/ and lib/.
 set(headers ${CMAKE_INSTALL_INCLUDEDIR}/skewbench)
 set(configuration ${CMAKE_INSTALL_LIBDIR}/cmake/skewbench)
-target_compile_features(kernels INTERFACE cxx_std_20)
+target_compile_features(kernels INTERFACE cxx_std_20)  # the headers are also those of nvcc
 install(TARGETS comm kernels EXPORT targets ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR}/skewbench INCLUDES DESTINATION ${headers})
 install(DIRECTORY base comm kernels DESTINATION ${headers} FILES_MATCHING PATTERN "*.h"
   REGEX "/(testing|example|products|conv2d|linear)$|(_cases|hdf5_handles)\\.h$" EXCLUDE)
@@ -37,9 +37,9 @@ install(PROGRAMS tools/setup/task_python.sh DESTINATION ${share}/build/bin RENAM
 # The programs take the revision that their results name from this file, so they must have been built from it.
 find_program(Python_EXECUTABLE python3)
 string(CONFIGURE [[
-  set(ENV{SKEWBENCH_BUILD} "@PROJECT_BINARY_DIR@")
   execute_process(COMMAND "@Python_EXECUTABLE@" -Bc
     "from skewbench.launch.repository import state; from skewbench.paths import program; program('train'); print(*state())"
+    ENVIRONMENT "SKEWBENCH_BUILD=@PROJECT_BINARY_DIR@"
     WORKING_DIRECTORY "@PROJECT_SOURCE_DIR@/python" OUTPUT_FILE "@PROJECT_BINARY_DIR@/stamps/revision" COMMAND_ERROR_IS_FATAL ANY)
   ]] write_revision @ONLY)
 install(CODE "${write_revision}" ${only_on_request})

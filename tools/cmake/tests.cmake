@@ -55,7 +55,7 @@ function(add_tests library)
     objects(${unit} tests "${library};GTest::gtest" ${SOURCES_${unit}})
     set_target_properties(${unit} PROPERTIES UNITY_BUILD ${UNITY})
     if(library STREQUAL emulator)  # these call the runtime, but none of our kernels
-      set(runtime_calls "$<FILTER:$<TARGET_OBJECTS:kernels_cuda_calls>,INCLUDE,/device_cuda[.]>")
+      set(runtime_calls "$<TARGET_OBJECTS:kernels_cuda_calls,SOURCE_FILES:${PROJECT_SOURCE_DIR}/kernels/device/device_cuda.cc>")
       if(unit MATCHES "_cuda_tests$")
         test_program(${unit} cuda_on_cpu/tests tests ${runtime_calls} emulator_on_cpu translator kernels emulator)
       else()

@@ -3,7 +3,7 @@
 # A test is one C++ or Python file. C++ files run once for each number of ranks and each thread order of the emulator.
 # Its labels are `basic` or `more`, for `make test` or `make test-more`, and `needs:TARGET` for what it must have built.
 # Environment: SKEWBENCH_TEST_FULL=1 adds the long tests, and SKEWBENCH_TEST_ONLY=REGEX chooses files or single tests.
-cmake_policy(VERSION 3.25...3.31)
+cmake_policy(VERSION 4.4)
 include(${CMAKE_CURRENT_LIST_DIR}/slower.cmake)
 set(start ${CMAKE_CURRENT_LIST_DIR}/start.py)
 set(full "$ENV{SKEWBENCH_TEST_FULL}")

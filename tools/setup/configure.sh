@@ -10,14 +10,14 @@ case ${NVCC=nvcc} in 0 | [nN] | [nN][oO] | [fF]alse | FALSE | [oO]ff | OFF) NVCC
 # CMake remembers its compilers and libraries, but other modules, another machine or a moved clone need a fresh start.
 describe_toolchain() {
   local wrapper
-  echo "$root $(realpath "$build") ${DEPS:-} ${CMAKE_OPTIONS:-}"
+  echo "$root $(realpath "$build") ${DEPS:-} ${CUDAHOSTCXX:-} ${CMAKE_OPTIONS:-}"
   command -v "${NVCC:-nvcc}" && "${NVCC:-nvcc}" --version
   command -v ${CXX:-g++} && ${CXX:-g++} -march="${MARCH:-native}" -dM -E -x c++ /dev/null
   for wrapper in "${MPICXX:-CC}" "${MPICXX:-mpicxx}"; do  # Cray's has no -show, but the path of mpi.h names its MPI
     command -v $wrapper && { $wrapper -show || $wrapper -M -include mpi.h -x c++ /dev/null; }
   done
   printenv CPATH CPLUS_INCLUDE_PATH LIBRARY_PATH PKG_CONFIG_PATH CMAKE_PREFIX_PATH HDF5_ROOT
-  LC_ALL=C ls "${DEPS:-/nowhere}/conda-meta"
+  LC_ALL=C ls "${DEPS:-/nowhere}"/{,envs/cuda/}conda-meta
 }
 
 mkdir -p "$build/stamps" || exit

@@ -1,18 +1,18 @@
-# Everything that the CPU build needs, without root. `make deps` installs it, and can add CUDA: see docs/install.md.
+# Everything that the CPU build needs, without root or with an older system. `make deps` installs it, and can add CUDA: see docs/install.md.
 name: skewbench
 channels:
   - conda-forge
   - nodefaults
 dependencies:
-  - gxx=12  # every nvcc from 12.0 to 13 accepts this version
+  - gxx=16
   - binutils
   - openmpi
   - make
-  - cmake
+  - cmake>=4.4
   - ninja
-  - hdf5=*=nompi*
-  - onednn=*=omp*
-  - fmt<13
+  - hdf5[build=nompi*]
+  - onednn[build=omp*]
+  - fmt
   - cli11
   - gtest
   - benchmark

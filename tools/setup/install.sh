@@ -4,7 +4,8 @@
 # Only creates or updates the conda environment, for `make deps`: install.sh BUILD --conda
 #
 # CMake says which libraries are missing. They are installed with apt, as root or through sudo without a password, or else with conda.
-# Without either, the script says how to get them, and stops. Then it prints what CMake found, and makes the Python environment
+# If the compiler is too old, conda provides one, and all libraries for it.
+# Where neither helps, the script says how to get them, and stops. Then it prints what CMake found, and makes the Python environment
 # BUILD/venv from requirements.txt and each NAME.txt.
 #
 # Environment: the variables in docs/install.md. OPTIONAL lists the parts that the caller can do without; `tools` stands for what only tests
@@ -51,7 +52,17 @@ has() { PATH=$PATH:/usr/sbin:/sbin type -P "$@" >/dev/null; }
 
 has_cmake() {
   hash -r
-  has cmake ninja && printf '%s\n' 3.25 "$(cmake --version 2>/dev/null | grep -om1 '[0-9][0-9.]*')" | sort -VC
+  has cmake ninja && printf '%s\n' 4.4 "$(cmake --version 2>/dev/null | grep -om1 '[0-9][0-9.]*')" | sort -VC
+}
+
+# Tries the compilers that tools/cmake/settings.cmake chooses from.
+has_compiler() {
+  local candidate candidates=(g++ "${MPICXX:-CC}" "${MPICXX:-mpicxx}")
+  [ -z "${CXX:-}" ] || candidates=("$CXX")
+  for candidate in "${candidates[@]}"; do
+    $candidate -E "$root/tools/cmake/compiler_probe.cc" >/dev/null 2>&1 && return
+  done
+  return 1
 }
 
 # Searches the same folders as partitions/datasets/data_folder.h. DATA may hold any dataset.
@@ -62,7 +73,7 @@ has_dataset() {
 
 # Sets `missing` to the parts that are not there. Fails if one of them is needed, except the dataset, which can be downloaded later.
 find_missing() {
-  local part compiler=(${CXX:-g++ ${MPICXX:-CC}})
+  local part
   missing=()
   [ "${PIP:-}" = no ] || [ -e "$build/venv/requirements" ] || find_python >/dev/null || missing+=(python)
   if [ "${OPTIONAL:-}" != all_but_python ]; then
@@ -73,7 +84,7 @@ find_missing() {
       [ "${CI:-}" != true ] || has chromium-headless-shell || has google-chrome || has chromium || missing+=(browser)
     fi
     has_cmake || missing+=(cmake)
-    command -v "${compiler[@]}" >/dev/null || missing+=(compiler)
+    has_compiler || missing+=(compiler)
     is_missing cmake || is_missing compiler || ask_cmake
   fi
   for part in "${missing[@]}"; do
@@ -105,7 +116,7 @@ give_up() {
     names+=" $(packages "$part")"
   done
   printf 'With root, on Debian or Ubuntu:\n  sudo apt-get install%s\nWithout root:\n' "$names"
-  echo "  make deps    # needs conda, mamba or micromamba; or load your site's modules"
+  echo "  make deps    # uses conda-forge; or load your site's modules"
   echo "Then repeat your command."
   exit 1
 } >&2
@@ -165,32 +176,52 @@ conda_packages() {
     tr ' ' '\n' <<<"${PACKAGES:-}"
     awk 'is_list {print $2} /^dependencies:/ {is_list = 1}' "$here/environment.yml" | grep -vE "$left_out"
     [ -z "${CUDA:-}" ] || printf '%s\n' "cuda-version=$CUDA" cuda-nvcc cuda-cudart-static cudnn nccl
-  } | awk -F '[=<>]' 'NF && !seen[$1]++'
+  } | awk -F '[=<>[]' 'NF && !seen[$1]++'
 }
 
-install_with_conda() {
-  local conda wanted action=install
-  conda=$(find_conda) || stop "there is no conda, mamba or micromamba on the PATH"
-  [[ $conda_prefix != *" "* ]] || stop "conda's compilers fail in '$conda_prefix'; choose a path without blanks: make deps DEPS=DIR"
-  if [ ! -d "$conda_prefix/conda-meta" ]; then
-    [ ! -e "$conda_prefix" ] || rmdir "$conda_prefix" 2>/dev/null || stop "$conda_prefix is not a conda environment; move it away"
+# Without a conda client, PyPI has a library that does its work.
+can_use_conda() { find_conda >/dev/null || { [ "${PIP:-}" != no ] && find_python >/dev/null; }; }
+
+# install_into PREFIX PACKAGE...: creates or updates a conda environment.
+install_into() {
+  local conda command action=install
+  environment=$1
+  if [ ! -d "$environment/conda-meta" ]; then
+    [ ! -e "$environment" ] || rmdir "$environment" 2>/dev/null || stop "$environment is not a conda environment; move it away"
     action=create
-    trap 'rm -rf "$conda_prefix"' EXIT  # leave no half-made environment
+    trap 'rm -rf "$environment"' EXIT  # leave no half-made environment
   fi
-  mapfile -t wanted < <(conda_packages)
-  say "installing ${wanted[*]} from conda-forge into ${conda_prefix#"$root"/} (log: $log)" | fold -s
-  if ! "$conda" $action --yes --prefix "$conda_prefix" --override-channels --channel conda-forge "${wanted[@]}" >>"$log" 2>&1; then
+  if conda=$(find_conda); then
+    command=("$conda" $action --yes --prefix "$environment" --override-channels --channel conda-forge)
+  else
+    make_bare_environment
+    add "$here/conda_client.txt"
+    conda=conda_client.py command=("$build/venv/bin/python" -I "$here/conda_client.py" "$environment")
+  fi
+  say "installing ${*:2} from conda-forge into ${environment#"$root"/} (log: $log)" | fold -s
+  if ! "${command[@]}" "${@:2}" >>"$log" 2>&1; then
     tail "$log" >&2
     stop "${conda##*/} failed (log: $log)"
   fi
   trap - EXIT
+}
+
+# CUDA gets an environment of its own, because nvcc needs an older g++.
+install_with_conda() {
+  local wanted of_cuda='^(cuda|cudnn|nccl)\b'
+  can_use_conda || stop "there is no conda, mamba or micromamba on the PATH"
+  [[ $conda_prefix != *" "* ]] || stop "conda's compilers fail in '$conda_prefix'; choose a path without blanks: make deps DEPS=DIR"
+  mapfile -t wanted < <(conda_packages | grep -vE "$of_cuda")
+  install_into "$conda_prefix" "${wanted[@]}"
+  mapfile -t wanted < <(conda_packages | grep -E "$of_cuda")
+  [ ${#wanted[@]} = 0 ] || install_into "$conda_prefix/envs/cuda" "${wanted[@]}"
   deps=$conda_prefix
   export DEPS=$deps PATH=$deps/bin:$PATH
 }
 
 # Only `make deps` changes an existing environment. Conda has neither the dataset nor the tools of root's tests.
 can_conda_help() {
-  [ "${CONDA:-}" != no ] && [ ! -e "$conda_prefix" ] && find_conda >/dev/null &&
+  [ "${CONDA:-}" != no ] && [ ! -e "$conda_prefix" ] && can_use_conda &&
     printf '%s\n' "${missing[@]}" | grep -qvxE 'fashion_mnist|hosts|slurm|browser'
 }
 
@@ -202,11 +233,12 @@ install_missing() {
     [[ $install_error != pip* ]] || break
   done
   find_missing && return
+  [ -z "${CXX:-}" ] || ! is_missing compiler || stop "CXX=$CXX is not g++ 16 or later, nor clang++ 22 or later with its library"
   can_conda_help || give_up "$install_error"
   if has_site_mpi && { is_missing compiler || is_missing mpi || is_missing openmp; }; then
-    stop "cannot build with this MPI and its compiler (log: $build/configure.log).
-Load a module with g++ 11 or clang++ 14 or later, and name it with CXX.
-To use conda's Open MPI instead of this MPI, run: make deps MPICXX=none"
+    stop "cannot build with this MPI and its compiler (missing: ${missing[*]}).
+Load a module with g++ 16 or later, or name such a compiler with CXX.
+To use conda's g++ and Open MPI instead, run: make deps MPICXX=none"
   fi
   say "missing: ${missing[*]}; $install_error" | fold -s
   CUDA="" PACKAGES="" install_with_conda
@@ -226,12 +258,12 @@ pip_install() {
   "$build/venv/bin/python" -m pip install -q --disable-pip-version-check --no-input --no-compile --prefer-binary "$@" >>"$log" 2>&1
 }
 
-# add FILE: installs the packages that FILE pins. A copy of FILE in the environment marks them as complete.
+# add FILE: installs the packages that FILE lists. A copy of FILE in the environment marks them as complete.
 add() {
   local stamp=$build/venv/$(basename "$1" .txt)
   [ "${PIP:-}" != no ] && [ -e "$build/venv/bin/pip" ] && ! cmp -s "$1" "$stamp" || return 0
   say "installing ${1#"$root"/} into $build/venv"
-  pip_install -r "$1" ||
+  pip_install --upgrade -r "$1" ||
     stop "pip failed: $(grep -E '^ERROR' "$log" | tail -n1) (log: $log); without a network, PIP=no uses the packages of PYTHON3=PATH"
   cp "$1" "$stamp"
 }

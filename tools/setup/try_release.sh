@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The check before a release: try_release.sh bookworm|trixie [TARGET...]
+# The check before a release: try_release.sh bookworm|trixie|forky [TARGET...]
 #
 # Makes a bare Debian in a temporary folder (git, make, g++ and ca-certificates, nothing else), clones HEAD into it and runs
 # each `make TARGET` (default: run), as on a machine that has not seen the project. The TARGET `pip` instead follows
@@ -11,7 +11,7 @@
 # WITHOUT_ROOT=1 runs make as an ordinary user, with a copy of the host's micromamba.
 set -uo pipefail
 
-suite=${1:?"usage: try_release.sh bookworm|trixie [TARGET...]"}
+suite=${1:?"usage: try_release.sh bookworm|trixie|forky [TARGET...]"}
 targets=${*:2}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 
@@ -21,7 +21,7 @@ stop() { say "$*" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || stop "only root can make a system"
 command -v debootstrap >/dev/null || stop "debootstrap is missing: apt-get install debootstrap"
 [ "${WITHOUT_ROOT:-}" != 1 ] || command -v micromamba >/dev/null || stop "WITHOUT_ROOT needs micromamba on the PATH"
-[[ ${WITHOUT_ROOT:-} != 1 || " $targets " != *" pip "* ]] || stop "the target pip installs libraries with apt, so it needs root"
+[[ ${WITHOUT_ROOT:-} != 1 || " $targets " != *" pip "* ]] || stop "the target pip installs Python with apt, so it needs root"
 unshare --mount --pid --fork true || stop "no mount and process namespaces here, and nothing else cleans up surely"
 
 # Runs as process 1 of private namespaces. When it exits, the kernel kills its children and removes its mounts.
@@ -67,10 +67,10 @@ commands() {
   [ "$1" = pip ] || { echo "make --no-print-directory -C skewbench $1"; return; }
   cat <<'END'
 apt-get update -qq
-DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends python3-venv libopenmpi-dev openmpi-bin libhdf5-dev \
-  libdnnl-dev libcli11-dev libfmt-dev zlib1g-dev libbenchmark-dev dataset-fashion-mnist >/dev/null
+DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends python3-venv dataset-fashion-mnist >/dev/null
+make --no-print-directory -C /skewbench deps
 python3 -m venv /environment
-/environment/bin/pip install -v /skewbench
+DEPS=/skewbench/.deps /environment/bin/pip install -v /skewbench
 mkdir /elsewhere
 cd /elsewhere
 PATH=/environment/bin:$PATH

@@ -33,7 +33,7 @@ std::vector<topology::MixingMatrix> unbiased(const topology::Topology& topology)
     for (int lane = 0; lane < topology.lanes; ++lane) weights.push_back(topology.mixing(phase, lane));
   if (std::is_same_v<T, double>) return weights;
   for (topology::MixingMatrix& matrix : weights)
-    for (int i = 0; topology::MixingRow & row : matrix.rows) {
+    for (int i = 0; topology::MixingRow& row : matrix.rows) {
       double own = 1, *own_weight = nullptr;
       for (std::size_t k = 0; k < row.worker.size(); ++k) {
         double& weight = row.weight[k];

@@ -53,7 +53,7 @@ class LocalRounds : public Algorithm {
   explicit LocalRounds(Context<T>& c) : ctx(c) {
     // `every`, or a wrapping algorithm, would come before `epochs`.
     const std::string& canonical_name = ctx.parameters().canonical_name();
-    REQUIRE(epochs_ == 0 || canonical_name.find(":epochs=") != canonical_name.npos,
+    REQUIRE(epochs_ == 0 || canonical_name.contains(":epochs="),
             "{} sets the length of a round by every, so omit epochs", canonical_name);
     const int64_t every = ctx.parameters().count("every");
     REQUIRE(every <= 1'000'000'000, "every of {} must be at most 1000000000, not {}",

@@ -243,7 +243,7 @@ struct SkewScout : Algorithm {
     std::vector<std::string> unused = {"spend"};
     if (is_proportional) unused = {"bound", "loss_weight", "bytes_weight", "share", "every"};
     for (const std::string& name : unused)
-      if (ctx.parameters().canonical_name().find(name + "=") != std::string::npos)
+      if (ctx.parameters().canonical_name().contains(name + "="))
         return fmt::format("{} has no effect with controller={}", name, ctx.parameters().word("controller"));
     return "";
   }

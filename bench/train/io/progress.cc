@@ -97,13 +97,11 @@ std::string wrapped_lines(const std::string& text, std::string line = "") {
 }
 
 std::string quoted_for_shell(const std::string& word) {
-  const auto is_plain = [](unsigned char c) {
-    return std::isalnum(c) || std::string_view("/._-+=:,@").find(c) != std::string_view::npos;
-  };
+  const auto is_plain = [](unsigned char c) { return std::isalnum(c) || std::string_view("/._-+=:,@").contains(c); };
   if (std::ranges::all_of(word, is_plain)) return word;
   std::string quoted = "\"";
   for (const char c : word) {
-    if (std::string_view("\"$`\\").find(c) != std::string_view::npos) quoted += '\\';
+    if (std::string_view("\"$`\\").contains(c)) quoted += '\\';
     quoted += c;
   }
   return quoted + "\"";

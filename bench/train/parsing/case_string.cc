@@ -59,8 +59,8 @@ std::string file_name_word(const std::string& value) {
 }  // namespace
 
 void require_no_slash(const std::string& name, const std::string& value) {
-  REQUIRE(value.find('/') == std::string::npos,
-          "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH", name, value);
+  REQUIRE(!value.contains('/'), "--{} cannot be '{}': slashes separate the parts of a case; write a file as file:PATH",
+          name, value);
 }
 
 std::string to_case_string(const Options& options) {

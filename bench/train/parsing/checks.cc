@@ -21,14 +21,13 @@ namespace {
 // --- Options before normalisation ---
 
 void check_choice(const Options& options, const std::string& name, const std::vector<std::string>& known) {
-  if (std::find(known.begin(), known.end(), options.text(name)) == known.end())
-    fail_unknown("--" + name, options.text(name), known);
+  if (!std::ranges::contains(known, options.text(name))) fail_unknown("--" + name, options.text(name), known);
 }
 
 void check_named(const char* kind, const std::string& name, const std::vector<Named>& table) {
   std::vector<std::string> known;
   for (const Named& entry : table) known.push_back(split_argument(entry.name).name);
-  if (std::find(known.begin(), known.end(), split_argument(name).name) == known.end()) fail_unknown(kind, name, known);
+  if (!std::ranges::contains(known, split_argument(name).name)) fail_unknown(kind, name, known);
 }
 
 void check_names(const Options& options) {
@@ -190,7 +189,7 @@ void check_precision(const Settings& settings) {
           "--precision {} is not available in {}; use fp32 or tf32", precision, settings.task ? "PyTorch" : "cuDNN");
   for (const auto& pinned : settings.kernels.names) {
     const std::vector<std::string>& variants = device::operations().at(pinned.first).names;
-    REQUIRE(std::find(variants.begin(), variants.end(), precision) == variants.end(),
+    REQUIRE(!std::ranges::contains(variants, precision),
             "--precision {} and --kernels {} both choose the version of {}", precision, kernels, pinned.first);
   }
 }

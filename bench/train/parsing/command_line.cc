@@ -57,7 +57,7 @@ CommandLine parse_command_line(const std::vector<std::string>& words, int ranks)
     for (const char* name : {"dataset", "norm"}) set_option(line.options, name, kOwn);
   std::set<std::string> named;
   for (const auto& [name, value] : given) {
-    if (value == "true" && std::ranges::count(kQueries.options, name, &Option::name) > 0) line.queries.push_back(name);
+    if (value == "true" && std::ranges::contains(kQueries.options, name, &Option::name)) line.queries.push_back(name);
     named.insert(name);
     if (!line.options.all().contains(name)) continue;
     REQUIRE(!given.contains("case"), "--case already sets all options, so it cannot be combined with --{}", name);

@@ -59,7 +59,7 @@ void pin(const std::string& wanted, device::Choice& choice) {
     known.push_back(full_name);
     if (full_name != name && !full_name.starts_with(name + "_")) continue;
     is_known = true;
-    if (std::find(operation.names.begin(), operation.names.end(), variant) == operation.names.end())
+    if (!std::ranges::contains(operation.names, variant))
       fail_unknown("version of " + full_name, variant, operation.names);
     REQUIRE(choice.names.emplace(full_name, variant).second, "--kernels names {} twice", full_name);
   }
@@ -72,9 +72,9 @@ void pin(const std::string& wanted, device::Choice& choice) {
 device::Choice parse_kernels(const std::string& text, bool on_device) {
   const auto [name, versions, has_versions] = split_argument(text);
   const std::vector<std::string> host_choices = {"auto", "ref"}, device_choices = {"auto", "ref", "hand", "vendor"};
-  if (std::find(device_choices.begin(), device_choices.end(), name) == device_choices.end())
+  if (!std::ranges::contains(device_choices, name))
     fail_unknown("--kernels", name, on_device ? device_choices : host_choices);
-  REQUIRE(on_device || std::find(host_choices.begin(), host_choices.end(), name) != host_choices.end(),
+  REQUIRE(on_device || std::ranges::contains(host_choices, name),
           "--kernels {} requires --device cuda; the host supports auto and ref", name);
   REQUIRE(!has_versions || name == "hand", "--kernels {}: only hand takes versions", text);
   device::Choice choice{.vendor = name == "vendor", .names = {}};
@@ -195,17 +195,14 @@ void copy_simulated_clock(Settings& settings) {
 
 /// Throws for a value that cannot be parsed.
 Settings settings_from(const NormalForm& form, const std::string& data) {
-  // GCC 12 may destroy a member twice if a later initialiser throws, so what can throw comes first.
-  const LearningRate learning_rate(form.options.number("lr"), form.options.text("lr-schedule"));
-  const std::string case_string = to_case_string(form.options);
   Settings settings{.options = form.options,
-                    .case_string = case_string,
+                    .case_string = to_case_string(form.options),
                     .data = data,
                     .located = form.located,
                     .task = form.task,
                     .algorithm_file = form.algorithm_file,
                     .topology = {},
-                    .learning_rate = learning_rate,
+                    .learning_rate = LearningRate(form.options.number("lr"), form.options.text("lr-schedule")),
                     .hyper = {},
                     .augmentation = {},
                     .choices = form.choices};

@@ -30,7 +30,7 @@ TextPairs run_environment(const LoadedCase<T>& run, const std::string& command_l
   if (settings.preflight) environment.emplace_back("preflight", run.preflight_report);
   if (settings.save_model != "none") environment.emplace_back("save_model", settings.save_model);
   // After --if-changed resume, the earlier steps may have had only the sampled check.
-  const bool was_forced = history.find("has changed") != history.npos || history.find("have changed") != history.npos;
+  const bool was_forced = history.contains("has changed") || history.contains("have changed");
   if (settings.replica_check == "all" && !was_forced) environment.emplace_back("replica_check", settings.replica_check);
   if (!history.empty()) environment.emplace_back("continued", history);
   if (!run.warning.empty()) environment.emplace_back("warning", run.warning);

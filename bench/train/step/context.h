@@ -59,7 +59,7 @@ class Context {
   StateTable& state_;
   DataFeed& feed_;
   const Layout& layout_;
-  SampleCount samples_{feed_.dataset().samples_per_epoch(), hyper_.batch* workers()};
+  SampleCount samples_{feed_.dataset().samples_per_epoch(), hyper_.batch * workers()};
 
  public:
   /// Sets every local worker's model to the task's initial vector. The references must outlive the context.

@@ -55,6 +55,20 @@ def test_cuda_follows_the_gpu_and_changes_no_other_object(clone, call, commands,
     assert re.search(r"cuDNN +8\.77", call("make", "NVCC=nvcc", f"CUDNN_ROOT={clone}/cudnn", SMALL_TARGET))
 
 
+@pytest.mark.cuda
+def test_nvcc_gets_an_older_compiler_if_it_rejects_ours(call, commands, tmp_path):
+    real = (BUILD / "stamps/cuda").read_text().strip()
+    host = re.search(r"NVCC_HOST:\w+=(.*)", (BUILD / "CMakeCache.txt").read_text())[1]
+    older = write_file(tmp_path / "old/g++-14", f'#!/bin/sh\nexec {host} "$@"', executable=True)
+    script = (
+        f'#!/bin/sh\ncase "$*" in *-ccbin*g++-14*) ;; *-ccbin*) echo error: too new; exit 1; esac\nexec {real} "$@"'
+    )
+    make = ["make", SMALL_TARGET, f"NVCC={write_file(tmp_path / 'nvcc', script, executable=True)}"]
+    call(*make, PATH=f"{older.parent}:{os.environ['PATH']}")
+    assert f"-ccbin={older}" in commands("train")
+    assert "too new" in " ".join(call(*make, f"CUDAHOSTCXX={host}").split())
+
+
 @pytest.mark.parametrize("release, reason", [("11.8", "12.0 or later is needed"), ("12.4", "unsupported GNU version")])
 def test_an_unusable_nvcc_is_left_out_with_its_reason(call, commands, tmp_path, release, reason):
     script = (
@@ -164,10 +178,35 @@ def test_deps_keeps_a_sites_mpi_and_removes_a_failed_environment(call, tmp_path)
         return set(conda.with_suffix(".seen").read_text().split())
 
     everything = requested("MPICXX=none")
-    assert everything - requested() == {"gxx=12", "binutils", "openmpi"}
-    with_cuda = requested("MPICXX=none", "CUDA=12.8", "PACKAGES=gxx=13")
-    assert with_cuda - everything >= {"cuda-version=12.8", "cuda-nvcc", "gxx=13"}
-    assert everything - with_cuda == {"gxx=12"}
+    assert everything - requested() == {"gxx=16", "binutils", "openmpi"}
+    assert everything ^ requested("MPICXX=none", "PACKAGES=gxx=17") == {"gxx=16", "gxx=17"}
+
+
+def test_deps_keeps_cuda_apart_from_the_compiler(call, tmp_path):
+    conda = write_file(tmp_path / "conda", '#!/bin/sh\nmkdir -p "$4"; echo "$@" >"$4/seen"', executable=True)
+    call("make", "deps", f"DEPS={tmp_path}/deps", "MPICXX=none", "CUDA=12.8", "PACKAGES=cudnn=8", MAMBA_EXE=conda)
+    main, cuda = (set((tmp_path / folder / "seen").read_text().split()) for folder in ("deps", "deps/envs/cuda"))
+    assert "gxx=16" in main - cuda
+    assert cuda - main >= {"cuda-version=12.8", "cuda-nvcc", "cudnn=8", "nccl"}
+
+
+@pytest.fixture
+def old_compiler(tmp_path):
+    """Returns a g++ with the <version> of g++ 15."""
+    write_file(tmp_path / "old/version", "#define _GLIBCXX_RELEASE 15\n")
+    script = f'#!/bin/sh\n[ "$1" != -dumpversion ] || exec echo 15\nexec {shutil.which("g++")} -I{tmp_path}/old "$@"'
+    return write_file(tmp_path / "old/g++", script, executable=True)
+
+
+def test_an_old_compiler_is_refused_or_replaced(call, old_compiler, tmp_path):
+    make = ["make", SMALL_TARGET, "APT=no"]
+    assert "is not g++ 16" in call(*make, f"CXX={old_compiler}", fails=True)
+    assert "needs g++ 16" in call("cmake", "-B", "plain", CXX=old_compiler, fails=True)
+
+    conda = write_file(tmp_path / "conda", '#!/bin/sh\necho "$@" >"$0.seen"; exit 1', executable=True)
+    old_system = {"PATH": f"{old_compiler.parent}:{os.environ['PATH']}", "MAMBA_EXE": conda, "CONDA": "yes"}
+    call(*make, "MPICXX=none", "DEPS=", **old_system, fails=True)
+    assert "gxx=16" in conda.with_suffix(".seen").read_text().split()
 
 
 def test_setup_explains_how_to_proceed_without_root(call):

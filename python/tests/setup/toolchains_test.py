@@ -74,15 +74,15 @@ def check_training(call, build, folder):
 
 def test_oldest_toolchain(call, folder):
     build = Path(f"{BUILD}-oldest")
-    packages = "gxx=11 openmpi=4 fmt=8 cudnn=8 python=3.9 hdf5=1.10.*=nompi* onednn=2.*=*omp*"
+    packages = "openmpi=4 fmt=8 cudnn=8 python=3.9 hdf5=1.10.*=nompi* onednn=2.*=*omp*"
     output = build_programs(call, build, "12.0", packages)
-    assert re.search(r"(?s)GNU 11\..*fmt 8\..*CUDA +12\.0.*cuDNN +8\..*NCCL +2\.", output), output
+    assert re.search(r"(?s)GNU 16\..*fmt 8\..*CUDA +12\.0.*cuDNN +8\..*NCCL +2\.", output), output
     check_training(call, build, folder)
 
 
 def test_newest_toolchain(call, folder):
     build = Path(f"{BUILD}-newest")
-    packages = "gxx>=15 openmpi=5 fmt=12 cudnn=9 python=3.14 cuda-nvtx-dev"  # the newest g++ that nvcc accepts
+    packages = "gxx>=16 openmpi=5 fmt=12 cudnn=9 python=3.14 cuda-nvtx-dev"
     output = build_programs(call, build, "13", packages)
     assert re.search(r"(?s)fmt 12\..*CUDA +13\..*cuDNN +9\..*NCCL +2\.", output), output
     check_training(call, build, folder)
@@ -108,9 +108,11 @@ def simulate_cray(call, site):
     """
     mpich = call("pkg-config", "--cflags-only-I", "mpich").strip()
     libraries = f"-L{site} -Wl,-rpath,{site} -Wl,--no-as-needed -l:libmpi_gnu_123.so.12 -lmpich"
-    write_file(site / "CC", f'#!/bin/sh\nexec clang++ -Qunused-arguments {mpich} "$@" {libraries}\n', executable=True)
+    write_file(
+        site / "CC", f'#!/bin/sh\nexec clang++-22 -Qunused-arguments {mpich} "$@" {libraries}\n', executable=True
+    )
     write_file(site / "srun", SRUN, executable=True)
-    call("clang++", "-shared", "-x", "c++", "/dev/null", "-o", site / "libmpi_gnu_123.so.12")
+    call("clang++-22", "-shared", "-x", "c++", "/dev/null", "-o", site / "libmpi_gnu_123.so.12")
     return f"{site}:{os.environ['PATH']}"
 
 
@@ -142,7 +144,7 @@ def cross_compile(call, build):
         unpack_arm_libraries(call, root)
         flags = f"--sysroot={root} -isystem {lib}/openmpi/include -L{lib}/openmpi/lib"
         flags += f" -Wl,-rpath-link,{lib}:{root}/lib/aarch64-linux-gnu"
-        write_file(compiler, f'#!/bin/sh\nexec aarch64-linux-gnu-g++ {flags} "$@" -lmpi\n', executable=True)
+        write_file(compiler, f'#!/bin/sh\nexec aarch64-linux-gnu-g++-16 {flags} "$@" -lmpi\n', executable=True)
     cross = f"-DCMAKE_SYSTEM_NAME=Linux -DCMAKE_SYSROOT={root} -DCMAKE_FIND_ROOT_PATH_MODE_PROGRAM=NEVER"
     settings = [
         f"CXX={compiler}",
@@ -163,7 +165,7 @@ def result(path):
 def test_a_cray_with_clang_builds_trains_benchmarks_and_submits(call, folder, monkeypatch):
     for name in ("CXX", "MPICXX", "MPIRUN"):
         monkeypatch.delenv(name, raising=False)
-    require_packages("clang", "libomp-dev", "libmpich-dev", "pkg-config")
+    require_packages("clang-22", "libomp-22-dev", "libmpich-dev", "pkg-config")
     build = Path(f"{BUILD}-cray")
     path = simulate_cray(call, build / "cray")
     assert re.search(r"Clang \S+\s+\S+/CC\s+MPI\s+\S+/CC\n", build_drivers(call, build, PATH=path))
@@ -194,7 +196,7 @@ def test_a_cray_with_clang_builds_trains_benchmarks_and_submits(call, folder, mo
 
 
 def test_arm_gives_the_results_of_x86(call, folder):
-    require_packages("g++-aarch64-linux-gnu", "qemu-user", "openmpi-bin")
+    require_packages("g++-16-aarch64-linux-gnu", "qemu-user", "openmpi-bin")
     if "\nID=debian\n" not in Path("/etc/os-release").read_text() or os.uname().machine != "x86_64":
         pytest.skip("needs Debian on x86-64, whose package sources also serve arm64")
     build = Path(f"{BUILD}-arm")

@@ -56,7 +56,7 @@ def project(tmp_path_factory):
     build = describe_build(source / "build", source, with_cuda="OFF")
     write_file(
         source / "CMakeLists.txt",
-        "cmake_minimum_required(VERSION 3.25)\nproject(some CXX)\nfind_package(GTest)\n"
+        "cmake_minimum_required(VERSION 4.4)\nproject(some CXX)\nfind_package(GTest)\n"
         "add_executable(some_test base/some_test.cc)\ntarget_link_libraries(some_test GTest::gtest_main)",
     )
     write_file(source / "base/some_test.cc", CPP)

@@ -209,7 +209,7 @@ def test_only_new_files_get_the_stricter_checks(tmp_path, check, suffix, text):
     """The folder has no history, as an unpacked archive."""
     for name in ("pyproject.toml", ".clang-tidy"):
         shutil.copy(ROOT / name, tmp_path)
-    entry = {"directory": str(tmp_path), "file": "comm/a.cc", "command": "c++ -std=c++20 -fopenmp -c comm/a.cc"}
+    entry = {"directory": str(tmp_path), "file": "comm/a.cc", "command": "c++ -std=c++23 -fopenmp -c comm/a.cc"}
     write_file(tmp_path / "compile_commands.json", json.dumps([entry]))
     write_file(tmp_path / new_code.OLDER_FILES, f"comm/kept{suffix}\ncomm/moved{suffix}\n")
     for name in ("comm/kept", "tools/moved"):

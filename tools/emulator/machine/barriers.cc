@@ -41,7 +41,7 @@ bool is_complete(const Block& block, const Barrier& barrier) {
 /// bar.* is barrier.*.aligned: all threads of a warp must execute the same one.
 bool is_aligned(const SourceLine* location) {
   const std::string_view instruction = location->instruction;
-  return instruction.find("barrier.") == instruction.npos || instruction.find(".aligned") != instruction.npos;
+  return !instruction.contains("barrier.") || instruction.contains(".aligned");
 }
 
 void check_warp(Block& block, Barrier& barrier, const MachineThread& me, uint32_t id, const SourceLine* location) {

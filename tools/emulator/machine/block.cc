@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstring>
 #include <map>
+#include <utility>
 
 #include "base/error.h"
 #include "tools/emulator/machine/report.h"
@@ -200,7 +201,7 @@ void Block::abort_block() {
   is_ok_ = false;
   Context discarded;
   switch_context(discarded, scheduler_);
-  __builtin_unreachable();
+  std::unreachable();
 }
 
 void Block::stop_on_timeout(const MachineThread& me, const SourceLine* location) {

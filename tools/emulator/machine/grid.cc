@@ -71,7 +71,7 @@ void run_grid(Launch& launch) {
   work(thread_block(0));
   for (std::thread& thread : threads) thread.join();
   if (launch.is_aborted || on_launch == nullptr) return;
-  const uint32_t(&grid)[3] = launch.grid, (&block)[3] = launch.block;
+  const uint32_t (&grid)[3] = launch.grid, (&block)[3] = launch.block;
   LaunchReport report{launch.kernel->name, {grid[0], grid[1], grid[2]}, {block[0], block[1], block[2]}, {}};
   for (std::size_t i = 0; i <= extra_threads; ++i) report.counts.add(thread_block(i).counts);
   on_launch(report);

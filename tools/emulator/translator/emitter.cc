@@ -104,8 +104,7 @@ std::string function_signature(const Function& function) {
 Emitter::Emitter(KernelContext& context, const Function& function)
     : context_(context), function_(function), registers_(function) {
   for (const Statement& statement : function.statements)
-    if (statement.name.starts_with("atom.") &&
-        std::find(statement.words.begin(), statement.words.end(), "cas") != statement.words.end() &&
+    if (statement.name.starts_with("atom.") && std::ranges::contains(statement.words, "cas") &&
         statement.operands.size() > 1 && statement.operands[1].is(Operand::Kind::address))
       cas_addresses_.push_back(&statement.operands[1]);
 }

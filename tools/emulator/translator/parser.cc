@@ -127,7 +127,7 @@ Module parse(std::string_view text, const std::string& path) {
     } else if (word == "extern") {
       external = true;
       continue;
-    } else if (std::find(kLinkage.begin(), kLinkage.end(), word) != kLinkage.end()) {
+    } else if (std::ranges::contains(kLinkage, word)) {
       continue;
     } else if (word == "global") {
       parse_global_variable(cursor, module, global, external);

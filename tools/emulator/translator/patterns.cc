@@ -31,8 +31,7 @@ std::vector<std::string> Pattern::match(const std::vector<std::string>& words) c
   std::vector<std::string> picks;
   size_t at = 0;
   for (const Slot& slot : slots_) {
-    const bool fits = at < words.size() && std::find(slot.alternatives.begin(), slot.alternatives.end(), words[at]) !=
-                                               slot.alternatives.end();
+    const bool fits = at < words.size() && std::ranges::contains(slot.alternatives, words[at]);
     if (!fits && !slot.optional) return {};
     picks.push_back(fits ? words[at++] : "");
   }

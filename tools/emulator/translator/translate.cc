@@ -67,7 +67,7 @@ void collect_calls(const KernelContext& context, const Function& function, std::
     for (const Operand& operand : statement.operands) {
       const auto found = context.functions.find(operand.name);
       if (!operand.is(Operand::Kind::symbol) || found == context.functions.end() || !found->second->defined) continue;
-      if (std::find(into.begin(), into.end(), found->second) != into.end()) continue;
+      if (std::ranges::contains(into, found->second)) continue;
       into.push_back(found->second);
       collect_calls(context, *found->second, into);
     }
@@ -115,7 +115,7 @@ std::pair<std::string, uint32_t> find_source_line(const Module& module, const Or
     return found == module.files.end() ? std::string() : found->second;
   };
   const std::string own = name(origin.file), caller = name(origin.caller_file);
-  if (!caller.empty() && own.find("/include/") != std::string::npos) return {caller, origin.caller_line};
+  if (!caller.empty() && own.contains("/include/")) return {caller, origin.caller_line};
   return own.empty() ? std::pair(module.path, origin.ptx_line) : std::pair(own, origin.line);
 }
 
