@@ -84,7 +84,7 @@ def overview(entries: list[Entry]) -> Table:
 def summaries(entries: list[Entry]) -> Table:
     """Returns a table of names and descriptions."""
     table = Table(box=box.SIMPLE_HEAD, show_edge=False, pad_edge=False)
-    table.add_column("name", overflow="fold", max_width=33, style="bold")
+    table.add_column("name", overflow="fold", max_width=34, style="bold")
     table.add_column("description", overflow="fold")
     for entry in entries:
         table.add_row(entry.name, entry.description)

@@ -29,6 +29,10 @@ class Group(click.Group):
         """Returns {possible input: the command to suggest for it}."""
         return {name: name for name in self.list_commands(ctx)}
 
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Takes no arguments as a request for help. To click, they are an error."""
+        return super().parse_args(ctx, args or ["--help"])
+
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple:
         typed, known = args[0], self.list_commands(ctx)
         command = self.get_command(ctx, typed.lower())

@@ -28,7 +28,7 @@ AWKWARD = Block(
 
 def report(sweep, *options):
     arguments = [str(paths.ROOT / f"results/stored/{sweep}.csv"), *options]
-    return CliRunner(mix_stderr=False).invoke(command, arguments, catch_exceptions=False).output
+    return CliRunner().invoke(command, arguments, catch_exceptions=False).stdout
 
 
 @pytest.fixture(autouse=True)

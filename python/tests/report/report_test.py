@@ -65,10 +65,9 @@ def report_of(monkeypatch):
 
 
 def report(*arguments):
-    runner = CliRunner(mix_stderr=False)  # a slow machine reports its progress there
-    result = runner.invoke(command, list(map(str, arguments)), catch_exceptions=False)
+    result = CliRunner().invoke(command, list(map(str, arguments)), catch_exceptions=False)
     assert result.exit_code == 0, result.output
-    return result.output
+    return result.stdout  # a slow machine reports its progress on stderr
 
 
 def read_csv(path):
