@@ -55,7 +55,7 @@ class ReframeTest(FolderTest):
     def assert_figures(self, output, **more):
         figures = {
             name: (float(value), unit)
-            for name, value, unit in re.findall(r"^P: (\S+): (\S+) (\S+) ", output, re.MULTILINE)
+            for name, value, unit in re.findall(r"P: (\S+): (\S+) ([\w/]+)", output)
         }
         self.assertEqual(
             {name: unit for name, (_, unit) in figures.items()},
