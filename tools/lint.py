@@ -162,13 +162,15 @@ def check_new_cpp(root: Path) -> list[str]:
         return ["clang-tidy needs `make compile_commands.json`"]
     # A header must not get the options of nvcc, which clang does not know.
     commands = [each for each in json.loads(database.read_text(encoding="utf-8")) if not each["file"].endswith(".cu")]
-    # clang-tidy comes without omp.h, so it takes that of the compiler.
+    # clang-tidy comes without omp.h and the standard library, so it takes those of the compiler.
     compiler = shlex.split(commands[0]["command"])[0]
     headers = subprocess.check_output([compiler, "-print-file-name=include"], text=True).strip()
+    gcc = Path(subprocess.check_output([compiler, "-print-file-name=crtbegin.o"], text=True).strip()).parent
     paths = [path for path in new_code.new_files(root, list_files(root)) if new_code.is_tidied(path)]
     with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(processors.cores()) as pool:
         Path(folder, database.name).write_text(json.dumps(commands), encoding="utf-8")
         options = ["--quiet", "-p", folder, f"--extra-arg-before=-idirafter{headers}"]
+        options.append(f"--extra-arg-before=--gcc-install-dir={gcc}")
         results = pool.map(lambda path: run_checker(root, "clang-tidy", *options, path), paths)
         return sorted({violation for result in results for violation in result})
 

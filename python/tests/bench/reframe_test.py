@@ -53,10 +53,7 @@ class ReframeTest(FolderTest):
         )
 
     def assert_figures(self, output, **more):
-        figures = {
-            name: (float(value), unit)
-            for name, value, unit in re.findall(r"P: (\S+): (\S+) ([\w/]+)", output)
-        }
+        figures = {name: (float(value), unit) for name, value, unit in re.findall(r"P: (\S+): (\S+) ([\w/]+)", output)}
         self.assertEqual(
             {name: unit for name, (_, unit) in figures.items()},
             {

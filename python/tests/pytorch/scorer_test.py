@@ -149,7 +149,7 @@ def test_another_loss_gives_advice_and_no_accuracy(name, is_inside):
     output, loss = WITHOUT_ACCURACY[name]
     runner, x = start(*model_and_loss(output, loss, is_inside), LABELS)
     assert "mean over batches" in runner.notes[0] and "metrics=" in runner.notes[1]
-    assert evaluate(runner, x, 7) == pytest.approx((loss(output(TABLE[TOKENS]), LABELS).item(), None), rel=1e-5)
+    assert evaluate(runner, x, 7) == (pytest.approx(loss(output(TABLE[TOKENS]), LABELS).item(), rel=1e-5), None)
 
 
 def test_a_summed_cross_entropy_is_reported_per_label():

@@ -198,14 +198,14 @@ def old_compiler(tmp_path):
     return write_file(tmp_path / "old/g++", script, executable=True)
 
 
-def test_an_old_compiler_is_refused_or_replaced(call, old_compiler, tmp_path):
+def test_an_old_compiler_is_refused_or_replaced(clone, call, old_compiler, tmp_path):
     make = ["make", SMALL_TARGET, "APT=no"]
     assert "is not g++ 16" in call(*make, f"CXX={old_compiler}", fails=True)
     assert "needs g++ 16" in call("cmake", "-B", "plain", CXX=old_compiler, fails=True)
 
     conda = write_file(tmp_path / "conda", '#!/bin/sh\necho "$@" >"$0.seen"; exit 1', executable=True)
     old_system = {"PATH": f"{old_compiler.parent}:{os.environ['PATH']}", "MAMBA_EXE": conda, "CONDA": "yes"}
-    call(*make, "MPICXX=none", "DEPS=", **old_system, fails=True)
+    call(*make, "MPICXX=none", cwd=clone.rename(tmp_path / "no_blank"), **old_system, fails=True)
     assert "gxx=16" in conda.with_suffix(".seen").read_text().split()
 
 
