@@ -234,12 +234,12 @@ install_missing() {
   done
   find_missing && return
   [ -z "${CXX:-}" ] || ! is_missing compiler || stop "CXX=$CXX is not g++ 16 or later, nor clang++ 22 or later with its library"
-  can_conda_help || give_up "$install_error"
   if has_site_mpi && { is_missing compiler || is_missing mpi || is_missing openmp; }; then
     stop "cannot build with this MPI and its compiler (missing: ${missing[*]}).
 Load a module with g++ 16 or later, or name such a compiler with CXX.
 To use conda's g++ and Open MPI instead, run: make deps MPICXX=none"
   fi
+  can_conda_help || give_up "$install_error"
   say "missing: ${missing[*]}; $install_error" | fold -s
   CUDA="" PACKAGES="" install_with_conda
   find_missing || give_up "the conda environment $deps does not provide everything"

@@ -68,7 +68,7 @@ commands() {
   cat <<'END'
 apt-get update -qq
 DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends python3-venv dataset-fashion-mnist >/dev/null
-make --no-print-directory -C /skewbench deps
+make --no-print-directory -C /skewbench deps MPICXX=none
 python3 -m venv /environment
 DEPS=/skewbench/.deps /environment/bin/pip install -v /skewbench
 mkdir /elsewhere

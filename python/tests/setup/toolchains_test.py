@@ -74,7 +74,7 @@ def check_training(call, build, folder):
 
 def test_oldest_toolchain(call, folder):
     build = Path(f"{BUILD}-oldest")
-    packages = "openmpi=4 fmt=8 cudnn=8 python=3.9 hdf5=1.10.*=nompi* onednn=2.*=*omp*"
+    packages = "gxx=16 openmpi=4 fmt=8 cudnn=8 python=3.9 hdf5=1.12.*=nompi* onednn=2.*=*omp*"
     output = build_programs(call, build, "12.0", packages)
     assert re.search(r"(?s)GNU 16\..*fmt 8\..*CUDA +12\.0.*cuDNN +8\..*NCCL +2\.", output), output
     check_training(call, build, folder)
