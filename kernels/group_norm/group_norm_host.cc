@@ -4,8 +4,8 @@
 // flight to hide addition latency. The tail after the last whole row is handled element by element.
 // It has fewer pixels than lanes, and is empty if the lane count divides c.
 //
-// The code uses a * b + c rather than std::fma, because GCC 12 splits some fma loops into 16 scalar operations
-// (three times slower). These passes are bound by L2 rather than arithmetic.
+// The code uses a * b + c rather than std::fma. These passes are bound by L2 rather than arithmetic, and fusing would
+// change the bits of the stored runs.
 #include <algorithm>
 #include <array>
 #include <cmath>

@@ -34,7 +34,7 @@ class Report(NamedTuple):
 
 def _compile(source: str, out: Path, *flags: str) -> Path:
     compiler = shlex.split(os.environ.get("CXX", "c++"))
-    command = [*compiler, "-std=c++17", "-O1", *flags, "-x", "c++", "-", "-o", str(out)]
+    command = [*compiler, "-std=c++23", "-O1", *flags, "-x", "c++", "-", "-o", str(out)]
     try:
         subprocess.run(command, input=source, text=True, check=True)
     except (OSError, subprocess.CalledProcessError) as error:
