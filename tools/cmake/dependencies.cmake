@@ -44,8 +44,9 @@ separate_arguments(compiler_options UNIX_COMMAND "${CMAKE_CXX_COMPILER_ARG1} ${C
 is_recent(compiler_is_recent ${CMAKE_CXX_COMPILER} ${compiler_options})
 if(NOT compiler_is_recent)
   file(WRITE ${PROJECT_BINARY_DIR}/stamps/missing "compiler\n")
-  message(FATAL_ERROR "skewbench needs g++ 16, or clang++ 22 with its library, but ${CMAKE_CXX_COMPILER} is "
-    "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}. Name another compiler with CXX, or see 'Compilers' in docs/install.md.")
+  message(FATAL_ERROR "skewbench needs g++ 16, or clang++ 22 with the libstdc++ of g++ 16, but ${CMAKE_CXX_COMPILER} is "
+    "${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}. Name another compiler with CXX, and repeat cmake with --fresh. "
+    "See 'Compilers' in docs/install.md.")
 endif()
 
 set(CMAKE_CXX_STANDARD 23)

@@ -58,12 +58,17 @@ function(is_recent result)
 endfunction()
 
 # One compiler builds all C++. By default it is g++, unless MPI's wrapper calls another that is recent enough.
+# Distributions install a later compiler than their default under its version's name.
 if(NOT CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
   execute_process(COMMAND g++ -dumpversion OUTPUT_VARIABLE of_gcc ERROR_QUIET)
   execute_process(COMMAND ${MPI_CXX_COMPILER} ${wrapper_options} -dumpversion OUTPUT_VARIABLE of_wrapper ERROR_QUIET)
   is_recent(wrapper_is_recent ${MPI_CXX_COMPILER} ${wrapper_options})
+  is_recent(gcc_is_recent g++)
+  is_recent(has_gcc_16 g++-16)
   if(wrapper_is_recent AND NOT of_wrapper STREQUAL of_gcc)
     set(CMAKE_CXX_COMPILER ${MPI_CXX_COMPILER} ${wrapper_options})
+  elseif(has_gcc_16 AND NOT gcc_is_recent)
+    set(CMAKE_CXX_COMPILER g++-16)
   elseif(of_gcc)
     set(CMAKE_CXX_COMPILER g++)
   endif()

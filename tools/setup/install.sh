@@ -55,12 +55,14 @@ has_cmake() {
   has cmake ninja && printf '%s\n' 4.4 "$(cmake --version 2>/dev/null | grep -om1 '[0-9][0-9.]*')" | sort -VC
 }
 
+is_recent() { "$@" -E "$root/tools/cmake/compiler_probe.cc" >/dev/null 2>&1; }
+
 # Tries the compilers that tools/cmake/settings.cmake chooses from.
 has_compiler() {
-  local candidate candidates=(g++ "${MPICXX:-CC}" "${MPICXX:-mpicxx}")
+  local candidate candidates=(g++ g++-16 "${MPICXX:-CC}" "${MPICXX:-mpicxx}")
   [ -z "${CXX:-}" ] || candidates=("$CXX")
   for candidate in "${candidates[@]}"; do
-    $candidate -E "$root/tools/cmake/compiler_probe.cc" >/dev/null 2>&1 && return
+    is_recent $candidate && return
   done
   return 1
 }
@@ -115,7 +117,8 @@ give_up() {
     echo "  $(label "$part")"
     names+=" $(packages "$part")"
   done
-  printf 'With root, on Debian or Ubuntu:\n  sudo apt-get install%s\nWithout root:\n' "$names"
+  is_missing compiler && has g++ || printf 'With root, on Debian or Ubuntu:\n  sudo apt-get install%s\n' "$names"
+  echo "Without root:"
   echo "  make deps    # uses conda-forge; or load your site's modules"
   echo "Then repeat your command."
   exit 1
@@ -180,7 +183,9 @@ conda_packages() {
 }
 
 # Without a conda client, PyPI has a library that does its work.
-can_use_conda() { find_conda >/dev/null || { [ "${PIP:-}" != no ] && find_python >/dev/null; }; }
+can_use_conda() {
+  find_conda || { [ "${PIP:-}" != no ] && "$(find_python)" -c 'import sys; sys.exit(sys.version_info < (3, 10))'; }
+} >/dev/null 2>&1
 
 # install_into PREFIX PACKAGE...: creates or updates a conda environment.
 install_into() {
@@ -209,7 +214,7 @@ install_into() {
 # CUDA gets an environment of its own, because nvcc needs an older g++.
 install_with_conda() {
   local wanted of_cuda='^(cuda|cudnn|nccl)\b'
-  can_use_conda || stop "there is no conda, mamba or micromamba on the PATH"
+  can_use_conda || stop "there is no conda, mamba or micromamba on the PATH, nor Python 3.10 or later with venv and pip"
   [[ $conda_prefix != *" "* ]] || stop "conda's compilers fail in '$conda_prefix'; choose a path without blanks: make deps DEPS=DIR"
   mapfile -t wanted < <(conda_packages | grep -vE "$of_cuda")
   install_into "$conda_prefix" "${wanted[@]}"
@@ -233,7 +238,10 @@ install_missing() {
     [[ $install_error != pip* ]] || break
   done
   find_missing && return
-  [ -z "${CXX:-}" ] || ! is_missing compiler || stop "CXX=$CXX is not g++ 16 or later, nor clang++ 22 or later with its library"
+  if [ -n "${CXX:-}" ] && is_missing compiler; then
+    has "${CXX%% *}" || stop "there is no CXX=$CXX"
+    stop "CXX=$CXX is not g++ 16 or later, nor clang++ 22 or later with the libstdc++ of g++ 16"
+  fi
   if has_site_mpi && { is_missing compiler || is_missing mpi || is_missing openmp; }; then
     stop "cannot build with this MPI and its compiler (missing: ${missing[*]}).
 Load a module with g++ 16 or later, or name such a compiler with CXX.
@@ -314,6 +322,9 @@ if [ "${2:-}" = --conda ]; then
   [ "$deps" -ef "$root/.deps" ] && say "done; every make here uses it" || say "done; now give DEPS=$deps to every make"
   exit 0
 fi
+# Another compiler would not help, because the programs would load the old libstdc++ beside it.
+[ -z "$deps" ] || [ ! -d "$deps/conda-meta" ] || [ ! -e "$deps/bin/g++" ] || [ -n "${CXX:-}" ] || is_recent "$deps/bin/g++" ||
+  stop "the g++ of the conda environment $deps is older than 16; move the environment away, or update it with: make deps"
 if ! find_missing || needs_dataset; then install_missing; fi
 [ "${OPTIONAL:-}" = all_but_python ] || { say found; expand -t 11 "$build/stamps/found" | sed 's/^/  /' | fold -s; }
 ! needs_dataset || fetch_dataset

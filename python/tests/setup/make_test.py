@@ -192,7 +192,8 @@ def test_deps_keeps_cuda_apart_from_the_compiler(call, tmp_path):
 
 @pytest.fixture
 def old_compiler(tmp_path):
-    """Returns a g++ with the <version> of g++ 15."""
+    """Returns a g++ with the <version> of g++ 15. Its folder also hides any g++-16."""
+    write_file(tmp_path / "old/g++-16", "#!/bin/sh\nexit 127", executable=True)
     write_file(tmp_path / "old/version", "#define _GLIBCXX_RELEASE 15\n")
     script = f'#!/bin/sh\n[ "$1" != -dumpversion ] || exec echo 15\nexec {shutil.which("g++")} -I{tmp_path}/old "$@"'
     return write_file(tmp_path / "old/g++", script, executable=True)
@@ -201,12 +202,25 @@ def old_compiler(tmp_path):
 def test_an_old_compiler_is_refused_or_replaced(clone, call, old_compiler, tmp_path):
     make = ["make", SMALL_TARGET, "APT=no"]
     assert "is not g++ 16" in call(*make, f"CXX={old_compiler}", fails=True)
+    assert "there is no CXX=g++-61" in call(*make, "CXX=g++-61", fails=True)
     assert "needs g++ 16" in call("cmake", "-B", "plain", CXX=old_compiler, fails=True)
+    (tmp_path / "deps/conda-meta").mkdir(parents=True)
+    (tmp_path / "deps/bin").symlink_to(old_compiler.parent)
+    assert "older than 16" in call(*make, f"DEPS={tmp_path}/deps", fails=True)
 
     conda = write_file(tmp_path / "conda", '#!/bin/sh\necho "$@" >"$0.seen"; exit 1', executable=True)
     old_system = {"PATH": f"{old_compiler.parent}:{os.environ['PATH']}", "MAMBA_EXE": conda, "CONDA": "yes"}
     call(*make, "MPICXX=none", cwd=clone.rename(tmp_path / "no_blank"), **old_system, fails=True)
     assert "gxx=16" in conda.with_suffix(".seen").read_text().split()
+
+
+def test_gcc_16_is_found_beside_an_old_default(call, old_compiler):
+    later = write_file(old_compiler.with_name("g++-16"), f'#!/bin/sh\nexec {shutil.which("g++")} "$@"', executable=True)
+    wrapper = write_file(
+        later.with_name("mpicxx"), f'#!/bin/sh\nexec {shutil.which("mpicxx")} -I{later.parent} "$@"', executable=True
+    )
+    said = call("make", SMALL_TARGET, "APT=no", f"MPICXX={wrapper}", PATH=f"{later.parent}:{os.environ['PATH']}")
+    assert str(later) in said
 
 
 def test_setup_explains_how_to_proceed_without_root(call):
