@@ -1,6 +1,5 @@
 """Runs the ReFrame checks with the example configuration, here and through Slurm. A host kernel replaces the GPU's."""
 
-import json
 import os
 import re
 import runpy
@@ -34,13 +33,13 @@ class ReframeTest(FolderTest):
             for one in system["partitions"]:
                 if f"{system['name']}:{one['name']}" == partition:
                     one.update(changes)
-        (self.folder / "site.json").write_text(json.dumps(site))
+        (self.folder / "changed_site.py").write_text(f"site_configuration = {site!r}")
         return capture(
             [
                 REFRAME,
                 "--nocolor",
                 "-C",
-                "site.json",
+                "changed_site.py",
                 "--system",
                 partition,
                 "-c",
@@ -76,7 +75,7 @@ class ReframeTest(FolderTest):
         self.assert_figures(output, **{KERNEL: "GB/s"})
         self.assertNotEqual(code, 0)
         self.assertRegex(output, r"OK \] \(\d/3\) comm_bench")
-        self.assertRegex(output, r"failed to meet references: lenet/group=\S+ samples/s, expected 1000000000")
+        self.assertRegex(output, r"failed to meet reference\(s\): lenet/group=\S+ samples/s, expected 1000000000")
 
     def test_on_two_slurm_nodes(self):
         if why := slurm_on_host.missing():
