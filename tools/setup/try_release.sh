@@ -30,7 +30,8 @@ try() {
   local target code name settings=() user=root home=$HOME
   local files=(/etc/hosts /etc/ssl/certs /usr/local/share/ca-certificates /etc/pip.conf "$HOME"/.{config/pip,pip,condarc,mambarc})
   say "making a bare $suite in $system"
-  debootstrap --variant=minbase --include=git,make,g++,ca-certificates "$suite" "$system" ${MIRROR:-} >"$log" 2>&1 ||
+  # All releases use sid's script, but an older debootstrap has none under a later release's name.
+  debootstrap --variant=minbase --include=git,make,g++,ca-certificates "$suite" "$system" "${MIRROR:-}" sid >"$log" 2>&1 ||
     { tail -n 5 "$log"; stop "debootstrap failed"; }
   # The root must be a mount point, or the tests of Slurm cannot create namespaces.
   mount --bind "$system" "$system" && mount -t proc proc "$system/proc" && mount -t sysfs sysfs "$system/sys" &&
