@@ -214,13 +214,13 @@ def test_an_old_compiler_is_refused_or_replaced(clone, call, old_compiler, tmp_p
     assert "gxx=16" in conda.with_suffix(".seen").read_text().split()
 
 
-def test_gcc_16_is_found_beside_an_old_default(call, old_compiler):
+def test_gcc_16_is_found_beside_an_old_default(call, commands, old_compiler):
     later = write_file(old_compiler.with_name("g++-16"), f'#!/bin/sh\nexec {shutil.which("g++")} "$@"', executable=True)
     wrapper = write_file(
         later.with_name("mpicxx"), f'#!/bin/sh\nexec {shutil.which("mpicxx")} -I{later.parent} "$@"', executable=True
     )
-    said = call("make", SMALL_TARGET, "APT=no", f"MPICXX={wrapper}", PATH=f"{later.parent}:{os.environ['PATH']}")
-    assert str(later) in said
+    call("make", SMALL_TARGET, "APT=no", f"MPICXX={wrapper}", PATH=f"{later.parent}:{os.environ['PATH']}")
+    assert f"{later} " in commands("train")
 
 
 def test_setup_explains_how_to_proceed_without_root(call):
