@@ -3,6 +3,7 @@
 import pytest
 
 from skewbench.papers import costs, tables
+from skewbench.paths import ROOT
 from skewbench.report import layout
 
 KNOWN = costs.Costs(
@@ -38,13 +39,30 @@ def test_an_unknown_network_or_dataset_has_no_estimate(unknown):
     assert KNOWN.estimate([case("small"), unknown]).hours == "-"
 
 
+@pytest.mark.parametrize(
+    ("key", "row"),
+    [
+        ("alexnet 32", "alexnet/none"),
+        ("googlenet 32", "googlenet/none"),
+        ("lenet 28", "lenet/group"),
+        ("resnet20 32", "resnet20/batch"),
+        ("vgg11 32", "vgg11/none"),
+    ],
+)
+def test_the_speeds_follow_the_record_of_training_speeds(key, row):
+    record = (ROOT / "results/timings/pytorch.txt").read_text().splitlines()
+    [measured] = [line.split()[1] for line in record if line.startswith(row)]
+    speed, _ = costs.Costs().speeds[key]
+    assert speed == round(float(measured))
+
+
 def test_the_list_of_tables_begins_with_those_that_ran_and_fits_a_terminal():
     block = tables.list_block()
     assert ["dpa-fashion-mnist", "Fashion-MNIST", "145 of 145", "10", "in part"] in block.rows
-    assert ["relaysum-table3", "ImageNet-1k", "0 of 21", "38,000", "no"] in block.rows
+    assert ["relaysum-table3", "ImageNet-1k", "0 of 21", "17,000", "no"] in block.rows
     assert ["relaysum-figure2", "random quadratics", "300 of 300", "-", "possible"] in block.rows
     has_no_run = [row[2].startswith("0 ") for row in block.rows]
     assert has_no_run == sorted(has_no_run)
-    assert "2.6 GHz Xeon" in block.notes[0] and "on CPUs" in block.notes[0]
+    assert "AMD EPYC with AVX-512" in block.notes[0] and "on CPUs" in block.notes[0]
     assert layout.as_text(block).splitlines()[0].endswith("verdict"), "the table is not cut into parts"
     assert max(map(len, layout.as_text(block).splitlines())) <= 80
