@@ -73,6 +73,15 @@ def _tolerance(cell: PublishedCell) -> str:
     return "equal on every seed" if cell.exact else f"within {cell.margin_text}"
 
 
+def _tolerances(cells: list[PublishedCell]) -> str:
+    """Returns the range of the margins of cells with the same measure."""
+    narrowest = min(cell.margin for cell in cells)
+    widest = max(cells, key=lambda cell: cell.margin)
+    if widest.exact or widest.margin == narrowest:
+        return _tolerance(widest)
+    return f"within {narrowest:g} to {widest.margin_text}, depending on the table"
+
+
 def _paper_and_data(score: CellScore) -> str:
     """Leaves out the paper's year, so that the table fits 80 columns."""
     return f"{score.table.paper.partition(',')[0]}: {dataset_name(score.cell)}"
@@ -142,7 +151,7 @@ class ReproductionStatus:
         by_measure = _grouped([score for score in self.scores if score.is_judged], lambda score: _measure(score.cell))
         margins = []
         for measure, scores in by_measure.items():
-            margins.append(f"{measure} {unique((_tolerance(score.cell) for score in scores), ' or ')}")
+            margins.append(f"{measure} {_tolerances([score.cell for score in scores])}")
         notes = [
             f"agree: {'; '.join(margins) or 'within a margin'}. A margin must hold with 95 % confidence",
             "no verdict: the paper's set-up is not known, or the suite lacks its method or model",

@@ -104,6 +104,11 @@ def test_the_brief_status_is_short():
     assert lines[0].split()[2:5] == ["agree", "differ", "undecided"] and len(lines) <= 15
 
 
+def test_the_status_gives_the_range_of_its_margins():
+    note = ReproductionStatus(comparison.stored_runs()).brief().notes[0]
+    assert note.startswith("agree: accuracy within 1 to 3 points, depending on the table; step count equal on every")
+
+
 def test_the_figure_of_a_table_labels_its_bars_and_missing_cells(tmp_path):
     figure = tmp_path / "figure.svg"
     paper("show", "dpa-fashion-mnist", "--figure", str(figure))
