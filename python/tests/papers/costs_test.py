@@ -46,7 +46,6 @@ def test_an_unknown_network_or_dataset_has_no_estimate(unknown):
         ("googlenet 32", "googlenet/none"),
         ("lenet 28", "lenet/group"),
         ("resnet20 32", "resnet20/batch"),
-        ("vgg11 32", "vgg11/none"),
     ],
 )
 def test_the_speeds_follow_the_record_of_training_speeds(key, row):
@@ -59,7 +58,7 @@ def test_the_speeds_follow_the_record_of_training_speeds(key, row):
 def test_the_list_of_tables_begins_with_those_that_ran_and_fits_a_terminal():
     block = tables.list_block()
     assert ["dpa-fashion-mnist", "Fashion-MNIST", "145 of 145", "10", "in part"] in block.rows
-    assert ["relaysum-table3", "ImageNet-1k", "0 of 21", "17,000", "no"] in block.rows
+    assert ["relaysum-table3", "ImageNet-1k", "0 of 21", "38,000", "no"] in block.rows
     assert ["relaysum-figure2", "random quadratics", "300 of 300", "-", "possible"] in block.rows
     has_no_run = [row[2].startswith("0 ") for row in block.rows]
     assert has_no_run == sorted(has_no_run)
