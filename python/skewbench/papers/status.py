@@ -82,6 +82,13 @@ def _tolerances(cells: list[PublishedCell]) -> str:
     return f"within {narrowest:g} to {widest.margin_text}, depending on the table"
 
 
+def _method(cell: PublishedCell) -> str:
+    """Returns the part of a row's label that names the method: the published name, or else the first part."""
+    parts = cell.row.split(", ")
+    name = cell.published.get("algorithm", "")
+    return name if name in parts else parts[0]
+
+
 def _paper_and_data(score: CellScore) -> str:
     """Leaves out the paper's year, so that the table fits 80 columns."""
     return f"{score.table.paper.partition(',')[0]}: {dataset_name(score.cell)}"
@@ -165,7 +172,7 @@ class ReproductionStatus:
         by_verdict = _grouped(judged, lambda score: score.judgement.verdict)
         for name, word in COUNTED.items():
             for reason, scores in _grouped(by_verdict[name], explain).items():
-                methods = unique(score.cell.row.partition(",")[0] for score in scores)
+                methods = unique(_method(score.cell) for score in scores)
                 block.notes.append(f"{len(scores)} {word}: {reason} ({methods})")
         shifted = [score for score in by_verdict[UNDECIDED] if score.judgement.side]
         if shifted:

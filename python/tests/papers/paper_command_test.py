@@ -109,6 +109,11 @@ def test_the_status_gives_the_range_of_its_margins():
     assert note.startswith("agree: accuracy within 1 to 3 points, depending on the table; step count equal on every")
 
 
+def test_the_status_names_methods_also_where_a_row_begins_with_its_model():
+    notes = " ".join(ReproductionStatus(comparison.stored_runs()).overview().notes)
+    assert "Gaia" in notes and "LeNet" not in notes
+
+
 def test_the_figure_of_a_table_labels_its_bars_and_missing_cells(tmp_path):
     figure = tmp_path / "figure.svg"
     paper("show", "dpa-fashion-mnist", "--figure", str(figure))
