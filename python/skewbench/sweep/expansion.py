@@ -96,6 +96,14 @@ def check_tasks(file: SweepFile, build: bool = True) -> None:
         file.current_tasks[key] = current_task.checksum(trial)
 
 
+def untuned_error(file: SweepFile, key: str) -> Error:
+    """Returns the error for a case whose learning rate `key` has not been tuned."""
+    settings = "".join(f" --set {name}={shlex.quote(value)}" for name, value in file.overrides.items())
+    why = file.why_untuned(key)
+    keep = "state the former values in [defaults], or " if "the driver's default of" in why else ""
+    return Error(f"{file.path}: {why}; {keep}run `skewbench sweep tune {file.path}{settings}`")
+
+
 def expand(file: SweepFile, untuned: str = "error") -> Sweep:
     """Returns the distinct cases, with their tuned learning rates. It starts nothing that the file names.
 
@@ -112,10 +120,7 @@ def expand(file: SweepFile, untuned: str = "error") -> Sweep:
         elif untuned == "guess":
             choices.append(choice | {"lr": file.rates[0]})
         elif untuned == "error":
-            settings = "".join(f" --set {name}={shlex.quote(value)}" for name, value in file.overrides.items())
-            why = file.why_untuned(key)
-            keep = "state the former values in [defaults], or " if "the driver's default of" in why else ""
-            raise Error(f"{file.path}: {why}; {keep}run `skewbench sweep tune {file.path}{settings}`")
+            raise untuned_error(file, key)
     distinct: dict[str, Case] = {}
     for case in cases_of(file, choices):
         first = distinct.setdefault(case.name, case)

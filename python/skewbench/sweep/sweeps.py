@@ -16,7 +16,7 @@ from skewbench.results import stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
 from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import Sweep, cases_of, check_tasks, expand
+from skewbench.sweep.expansion import Sweep, cases_of, check_tasks, expand, untuned_error
 from skewbench.sweep.runner import Runner, archive
 from skewbench.sweep.sweep_cases import RUNS
 from skewbench.sweep.sweep_file import SweepFile
@@ -52,7 +52,10 @@ def load(file: SweepFile, selection: Selection, build_tasks: bool = False) -> Sw
     """
     with spinner("Preparing the cases"):
         check_rates(file, build_tasks)
-        sweep = Part(file, selection).sweep(untuned="error")
+        part = Part(file, selection)
+        if untuned := list(part.searches()):
+            raise untuned_error(file, untuned[0])
+        sweep = part.sweep()
     if not sweep.cases:
         raise selection.nothing_left(f"case of {file.path}")
     if not selection and not file.overrides:

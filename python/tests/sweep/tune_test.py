@@ -90,6 +90,15 @@ def test_a_sweep_takes_the_learning_rates_that_were_chosen_for_it(work):
     assert re.findall(r"--lr (\S+)", work.sweep("run", "--dry-run", "--set", "lr=3")) == ["3"] * 3
 
 
+def test_only_the_selected_cases_need_a_learning_rate(work):
+    work.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.1\n')
+    assert "1 finished" in work.sweep("run", "--only", "third")
+    work.sweep("tune", "--only", "label")
+    assert "2 finished" in work.sweep("run", "--skip", "iid")
+    assert "2 finished" in work.sweep("status", "--skip", "iid")
+    assert "no learning rate has been chosen for skew=iid" in work.sweep("run", "--skip", "label", code=1)
+
+
 def test_an_interrupted_search_reuses_its_trials(work):
     work.write(TUNE + '[[grid]]\nskew = ["iid", "hang"]\n')
     process = work.start("tune")
