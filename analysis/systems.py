@@ -138,6 +138,11 @@ UPLOADS = {  # by codec
     "top_k:share=0.001": "top-0.1 %",
     "top_k:share=0.0001": "top-0.01 %",
 }
+SAMPLES = {
+    "3-bit samples": "data_quantization:bits=3",
+    "3-bit samples, each sent once": "data_quantization:bits=3,cache=on",
+    "lossless samples, each sent once": "data_quantization:bits=8,cache=on",
+}
 
 
 class Model(NamedTuple):
@@ -206,6 +211,20 @@ def upload_factors_table() -> layout.Block:
     every = f"every target from {RESNET_TARGETS[0]} to {RESNET_TARGETS[-1]} %"
     header = ["gradients", *(f"{target} %" for target in shown), every]
     return layout.Block("Upload of gradients over that of samples, until ResNet-18 reaches an accuracy", header, rows)
+
+
+def ten_epochs_table() -> layout.Block:
+    """Returns the upload at equal steps. A sparse gradient has a fixed size, which the short runs have measured."""
+    sweep, short = "quantised_ten_epochs", MODELS["resnet18"].sweep
+    steps = cost(sweep, "steps")
+    sent = {}
+    for codec in ("top_k", "top_k:share=0.001", "top_k:share=0.0001"):
+        per_step = cost(short, "payload_up", codec=codec) / cost(short, "steps", codec=codec)
+        sent[f"{UPLOADS[codec]} gradients of ResNet-18"] = steps * per_step
+    for name, algorithm in SAMPLES.items():
+        sent[name] = cost(sweep, "payload_up", algorithm=algorithm)
+    rows = [[name, layout.bytes_text(size)] for name, size in sorted(sent.items(), key=lambda row: -row[1])]
+    return layout.Block(f"A worker's upload in ten epochs, or {steps:,.0f} steps", ["message", "upload"], rows)
 
 
 def draw_upload(path: Path) -> None:
@@ -372,6 +391,7 @@ TABLES = {
     "skewscout": skewscout_table,
     "upload": upload_table,
     "upload-factors": upload_factors_table,
+    "ten-epochs": ten_epochs_table,
     "streams": streams_table,
     "skew": skew_table,
     "buffers": buffers_table,
