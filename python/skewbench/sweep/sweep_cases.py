@@ -43,11 +43,11 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     if not isinstance(file, sweep_file.SweepFile):
         file = as_submitted(sweep_file.load(file))
     is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
-    problem = None
+    part, problem = _tuned_part(file), None
     try:
-        expected = expand(file).cases
+        expected = expand(part).cases
     except Error as error:
-        expected, problem = unnamed_cases(file), error
+        expected, problem = unnamed_cases(part), error
     sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, is_tuned)
     if problem and driver.is_built() and not any(outcome.run for outcome in sweep.cases[: len(expected)]):
         raise problem
@@ -55,12 +55,25 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     if problem:
         sweep.cases = list({outcome.name: outcome for outcome in sweep.cases if outcome.run}.values())
         sweep.notes.append(f"{problem}: cases without a result are not shown, and outdated results cannot be detected")
+    if waiting := len(file.choices) - len(part.choices):
+        sweep.notes.append(f"cases that await `skewbench sweep tune {file.path}`, and are not shown: {waiting}")
     sweep.notes += user_code.label_versions(sweep.cases)
     has_lr_in_grid = any("lr" in choice for choice in file.choices)
     sweep.tuning = Tuning(str(file.path), is_tuned, has_lr_in_grid)
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
     return sweep
+
+
+def _tuned_part(file: sweep_file.SweepFile) -> sweep_file.SweepFile:
+    """Leaves out the cases that were never tuned, unless none would remain. A claim needs all its cases."""
+    known = {None, *(rate.key for rate in file.recorded_rates())}
+    choices = [choice for choice in file.choices if file.rate_key(choice) in known]
+    if not choices or "finding" in file.content:
+        return file
+    part = file.with_overrides([])
+    part.choices = choices
+    return part
 
 
 def check_findings(file: sweep_file.SweepFile, cases: list[Case]) -> None:

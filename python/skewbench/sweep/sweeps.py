@@ -53,7 +53,8 @@ def load(file: SweepFile, selection: Selection, build_tasks: bool = False) -> Sw
     with spinner("Preparing the cases"):
         check_rates(file, build_tasks)
         part = Part(file, selection)
-        if untuned := list(part.searches()):
+        by_rate = re.search("lr(?!-)", str(selection), re.IGNORECASE)  # which any untuned case may come to match
+        if untuned := list(file.untuned() if by_rate else part.searches()):
             raise untuned_error(file, untuned[0])
         sweep = part.sweep()
     if not sweep.cases:

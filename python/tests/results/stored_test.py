@@ -191,6 +191,15 @@ def test_a_sweep_shows_own_results_and_stored_runs_for_the_other_cases(make_run,
     assert shown == [("OUTDATED", 90), ("OUTDATED", 40), ("FAILED", None), ("MISSING", None)]
 
 
+def test_a_half_tuned_sweep_shows_the_cases_that_have_a_learning_rate(tmp_path, no_runs):
+    content = {"name": "s", "reason": "r", "defaults": {"workers": 2, "epochs": 3}, "tune": {"lr": [0.1, 0.2]}}
+    file = SweepFile(content | {"grid": [{"lr": 0.05}, {"seed": [2, 3]}]}, tmp_path / "s.rates.toml")
+    write_example(no_runs / "s", {"workers": "2"}, accuracy=[[0.1], [0.9]], build="older")
+    sweep = sweep_cases.load_sweep(file)
+    assert [(outcome.state, outcome.accuracy()) for outcome in sweep.cases] == [("OUTDATED", 90)]
+    assert [note.rpartition("`, ")[2] for note in sweep.notes] == ["and are not shown: 2"]
+
+
 def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
     runs = []
     for path in (paths.ROOT / "results/stored").glob("*.csv"):

@@ -97,6 +97,7 @@ def test_only_the_selected_cases_need_a_learning_rate(work):
     assert "2 finished" in work.sweep("run", "--skip", "iid")
     assert "2 finished" in work.sweep("status", "--skip", "iid")
     assert "no learning rate has been chosen for skew=iid" in work.sweep("run", "--skip", "label", code=1)
+    assert "no learning rate has been chosen for skew=iid" in work.sweep("run", "--only", "lr=0.05", code=1)
 
 
 def test_an_interrupted_search_reuses_its_trials(work):
