@@ -69,7 +69,7 @@ def _tuned_part(file: sweep_file.SweepFile) -> sweep_file.SweepFile:
     """Leaves out the cases that were never tuned, unless none would remain. A claim needs all its cases."""
     known = {None, *(rate.key for rate in file.recorded_rates())}
     choices = [choice for choice in file.choices if file.rate_key(choice) in known]
-    if not choices or "finding" in file.content:
+    if len(choices) in (0, len(file.choices)) or "finding" in file.content:
         return file
     part = file.with_overrides([])
     part.choices = choices
