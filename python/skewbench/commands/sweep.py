@@ -116,14 +116,16 @@ def tune(
     """
     add_tune_table(file, holdout, overrides)
     grid = sweep_file.load(file, overrides)
-    wanted = len(grid.rate_keys())
-    if not wanted:
+    keys, selection = list(grid.rate_keys()), Selection(only, skip)
+    if not keys:
         raise Error(f"{file} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
+    if not any(key in selection for key in keys):
+        raise selection.nothing_left(f"learning rate of {file}", example=keys[0])
     sweeps.check_rates(grid)
-    choices = {key: choice for key, choice in grid.untuned().items() if key in Selection(only, skip)}
+    choices = {key: choice for key, choice in grid.untuned().items() if key in selection}
     runner = Runner(Settings(jobs, ranks))
     runner.run(first_trials(grid, choices))
-    say(f"{grid.rates_path}: {wanted - len(grid.untuned())} of {wanted} learning rates")
+    say(f"{grid.rates_path}: {len(keys) - len(grid.untuned())} of {len(keys)} learning rates")
     if not grid.untuned():
         settings = [word for override in overrides for word in ("--set", override)]
         advise("To train with them", ["sweep", "run", file, *settings])

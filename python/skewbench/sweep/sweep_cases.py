@@ -18,7 +18,7 @@ from skewbench.results.results_file import UNFINISHED_NAME, UnreadableResult, re
 from skewbench.results.run import Run
 from skewbench.sweep import case_state, driver, gres, sweep_file
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import expand, unnamed_cases
+from skewbench.sweep.expansion import expand, unnamed_cases, untuned_error
 
 RUNS = paths.WORK / "results/runs"
 LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
@@ -43,11 +43,11 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     if not isinstance(file, sweep_file.SweepFile):
         file = as_submitted(sweep_file.load(file))
     is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
-    part, problem = _tuned_part(file), None
+    problem = None
     try:
-        expected = expand(part).cases
+        expected = _tuned_cases(file)
     except Error as error:
-        expected, problem = unnamed_cases(part), error
+        expected, problem = unnamed_cases(file), error
     sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, is_tuned)
     if problem and driver.is_built() and not any(outcome.run for outcome in sweep.cases[: len(expected)]):
         raise problem
@@ -55,8 +55,8 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     if problem:
         sweep.cases = list({outcome.name: outcome for outcome in sweep.cases if outcome.run}.values())
         sweep.notes.append(f"{problem}: cases without a result are not shown, and outdated results cannot be detected")
-    if waiting := len(file.choices) - len(part.choices):
-        sweep.notes.append(f"cases that await `skewbench sweep tune {file.path}`, and are not shown: {waiting}")
+    elif untuned := list(file.untuned()):
+        sweep.notes.append(f"{untuned_error(file, untuned[0])}; learning rates that remain to be tuned: {len(untuned)}")
     sweep.notes += user_code.label_versions(sweep.cases)
     has_lr_in_grid = any("lr" in choice for choice in file.choices)
     sweep.tuning = Tuning(str(file.path), is_tuned, has_lr_in_grid)
@@ -65,15 +65,12 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     return sweep
 
 
-def _tuned_part(file: sweep_file.SweepFile) -> sweep_file.SweepFile:
-    """Leaves out the cases that were never tuned, unless none would remain. A claim needs all its cases."""
-    known = {None, *(rate.key for rate in file.recorded_rates())}
-    choices = [choice for choice in file.choices if file.rate_key(choice) in known]
-    if len(choices) in (0, len(file.choices)) or "finding" in file.content:
-        return file
-    part = file.with_overrides([])
-    part.choices = choices
-    return part
+def _tuned_cases(file: sweep_file.SweepFile) -> list[Case]:
+    """Returns the cases that have a learning rate. Raises Error if there are none, or if a claim lacks one."""
+    cases = expand(file, untuned="skip").cases
+    if (untuned := list(file.untuned())) and (not cases or "finding" in file.content):
+        raise untuned_error(file, untuned[0])
+    return cases
 
 
 def check_findings(file: sweep_file.SweepFile, cases: list[Case]) -> None:

@@ -191,13 +191,17 @@ def test_a_sweep_shows_own_results_and_stored_runs_for_the_other_cases(make_run,
     assert shown == [("OUTDATED", 90), ("OUTDATED", 40), ("FAILED", None), ("MISSING", None)]
 
 
-def test_a_half_tuned_sweep_shows_the_cases_that_have_a_learning_rate(tmp_path, no_runs):
+@pytest.mark.parametrize("why", ["no learning rate has been chosen for seed=2", "epochs was 1 and is 3"])
+def test_a_half_tuned_sweep_shows_the_cases_that_have_a_learning_rate(tmp_path, no_runs, why):
     content = {"name": "s", "reason": "r", "defaults": {"workers": 2, "epochs": 3}, "tune": {"lr": [0.1, 0.2]}}
     file = SweepFile(content | {"grid": [{"lr": 0.05}, {"seed": [2, 3]}]}, tmp_path / "s.rates.toml")
+    if why.startswith("epochs"):
+        file.with_overrides(["epochs=1"]).save_rate("seed=2", 0.1)
     write_example(no_runs / "s", {"workers": "2"}, accuracy=[[0.1], [0.9]], build="older")
     sweep = sweep_cases.load_sweep(file)
     assert [(outcome.state, outcome.accuracy()) for outcome in sweep.cases] == [("OUTDATED", 90)]
-    assert [note.rpartition("`, ")[2] for note in sweep.notes] == ["and are not shown: 2"]
+    (note,) = sweep.notes
+    assert why in note and note.endswith("remain to be tuned: 2")
 
 
 def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():

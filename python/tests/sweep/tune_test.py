@@ -93,6 +93,7 @@ def test_a_sweep_takes_the_learning_rates_that_were_chosen_for_it(work):
 def test_only_the_selected_cases_need_a_learning_rate(work):
     work.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.1\n')
     assert "1 finished" in work.sweep("run", "--only", "third")
+    assert "matches 'lable'; the names look like 'skew=iid'" in work.sweep("tune", "--only", "lable", code=1)
     work.sweep("tune", "--only", "label")
     assert "2 finished" in work.sweep("run", "--skip", "iid")
     assert "2 finished" in work.sweep("status", "--skip", "iid")
