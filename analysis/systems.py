@@ -138,6 +138,7 @@ UPLOADS = {  # by codec
     "top_k:share=0.001": "top-0.1 %",
     "top_k:share=0.0001": "top-0.01 %",
 }
+TEN_EPOCHS = "quantised_ten_epochs"
 SAMPLES = {
     "3-bit samples": "data_quantization:bits=3",
     "3-bit samples, each sent once": "data_quantization:bits=3,cache=on",
@@ -213,18 +214,29 @@ def upload_factors_table() -> layout.Block:
     return layout.Block("Upload of gradients over that of samples, until ResNet-18 reaches an accuracy", header, rows)
 
 
+def ten_epochs_accuracy(**options: str) -> str:
+    """Returns ResNet-18's final accuracy as a cell of the table."""
+    options["model"] = "resnet18"
+    if not any(options.items() <= run.config.items() for run in stored.runs(TEN_EPOCHS)):
+        return "not run"
+    return f"{accuracy(TEN_EPOCHS, **options):.1f} %"
+
+
 def ten_epochs_table() -> layout.Block:
     """Returns the upload at equal steps. A sparse gradient has a fixed size, which the short runs have measured."""
-    sweep, short = "quantised_ten_epochs", MODELS["resnet18"].sweep
-    steps = cost(sweep, "steps")
-    sent = {}
+    short = MODELS["resnet18"].sweep
+    steps = cost(TEN_EPOCHS, "steps")
+    methods = []
     for codec in ("top_k", "top_k:share=0.001", "top_k:share=0.0001"):
         per_step = cost(short, "payload_up", codec=codec) / cost(short, "steps", codec=codec)
-        sent[f"{UPLOADS[codec]} gradients of ResNet-18"] = steps * per_step
+        methods.append((steps * per_step, f"{UPLOADS[codec]} gradients", ten_epochs_accuracy(codec=codec)))
     for name, algorithm in SAMPLES.items():
-        sent[name] = cost(sweep, "payload_up", algorithm=algorithm)
-    rows = [[name, layout.bytes_text(size)] for name, size in sorted(sent.items(), key=lambda row: -row[1])]
-    return layout.Block(f"A worker's upload in ten epochs, or {steps:,.0f} steps", ["message", "upload"], rows)
+        cached = algorithm.removesuffix(",cache=on") + ",cache=on"  # the cache does not change the training
+        sent = cost(TEN_EPOCHS, "payload_up", algorithm=algorithm)
+        methods.append((sent, name, ten_epochs_accuracy(algorithm=cached)))
+    rows = [[name, layout.bytes_text(sent), reached] for sent, name, reached in sorted(methods, reverse=True)]
+    title = f"ResNet-18 after ten epochs, or {steps:,.0f} steps"
+    return layout.Block(title, ["message", "a worker's upload", "accuracy"], rows)
 
 
 def draw_upload(path: Path) -> None:
