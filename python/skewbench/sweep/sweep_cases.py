@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from skewbench import Error, paths, user_sources
+from skewbench.names import counted
 from skewbench.report.findings import Claim, Finding
 from skewbench.report.sweep_results import SweepResults, Tuning
 from skewbench.results import outdated_tasks, stored, user_code
@@ -56,7 +57,8 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         sweep.cases = list({outcome.name: outcome for outcome in sweep.cases if outcome.run}.values())
         sweep.notes.append(f"{problem}: cases without a result are not shown, and outdated results cannot be detected")
     elif untuned := list(file.untuned()):
-        sweep.notes.append(f"{untuned_error(file, untuned[0])}; learning rates that remain to be tuned: {len(untuned)}")
+        lacking = counted(len(untuned), "learning rate")
+        sweep.notes.append(f"the report is incomplete, for lack of {lacking}; {untuned_error(file, untuned[0])}")
     sweep.notes += user_code.label_versions(sweep.cases)
     has_lr_in_grid = any("lr" in choice for choice in file.choices)
     sweep.tuning = Tuning(str(file.path), is_tuned, has_lr_in_grid)

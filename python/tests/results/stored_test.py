@@ -201,7 +201,7 @@ def test_a_half_tuned_sweep_shows_the_cases_that_have_a_learning_rate(tmp_path, 
     sweep = sweep_cases.load_sweep(file)
     assert [(outcome.state, outcome.accuracy()) for outcome in sweep.cases] == [("OUTDATED", 90)]
     (note,) = sweep.notes
-    assert why in note and note.endswith("remain to be tuned: 2")
+    assert why in note and note.startswith("the report is incomplete, for lack of 2 learning rates;")
 
 
 def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
