@@ -19,9 +19,14 @@ from skewbench.results.run import Run
 ALL_REDUCE = "all_reduce_sgd"
 
 
+def runs_with(sweep: str, **options: str) -> list[Run]:
+    """Returns the stored runs of a sweep that have these options."""
+    return [run for run in stored.runs(sweep) if options.items() <= run.config.items()]
+
+
 def values(sweep: str, metric: str, **options: str) -> np.ndarray:
     """Returns a metric of each stored run that has these options. Raises Error if there is none."""
-    runs: list[Run] = [run for run in stored.runs(sweep) if options.items() <= run.config.items()]
+    runs = runs_with(sweep, **options)
     if not runs:
         raise Error(f"results/stored/{sweep}.csv has no run with {options}")
     return np.array([metrics.metric_value(run, metric) for run in runs])
@@ -165,7 +170,7 @@ RESNET_TARGETS = range(20, 38)  # up to the highest that all runs reach
 def has_run(model: str, codec: str) -> bool:
     """Returns whether the model's sweep has this kind of message. Raises Error if it lacks the model."""
     sweep = MODELS[model].sweep
-    codecs = {run.config["codec"] for run in stored.runs(sweep) if run.config["model"] == model}
+    codecs = {run.config["codec"] for run in runs_with(sweep, model=model)}
     if not codecs:
         raise Error(f"results/stored/{sweep}.csv has no run of {model}")
     return codec in codecs
@@ -216,10 +221,9 @@ def upload_factors_table() -> layout.Block:
 
 def ten_epochs_accuracy(**options: str) -> str:
     """Returns ResNet-18's final accuracy as a cell of the table."""
-    options["model"] = "resnet18"
-    if not any(options.items() <= run.config.items() for run in stored.runs(TEN_EPOCHS)):
+    if not runs_with(TEN_EPOCHS, model="resnet18", **options):
         return "not run"
-    return f"{accuracy(TEN_EPOCHS, **options):.1f} %"
+    return f"{accuracy(TEN_EPOCHS, model='resnet18', **options):.1f} %"
 
 
 def ten_epochs_table() -> layout.Block:
