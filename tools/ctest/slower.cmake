@@ -26,7 +26,7 @@ set(SLOWER
   # These take long, and shorter tests cover the parts that they combine.
   "bench/.*_cuda_.*test"
   "bench/comm/.* on 16 ranks"
-  "bench/train/algorithms/algorithms_mpi_test on 3 ranks"
+  "bench/train/algorithms/(algorithms|running_statistics|single_algorithms)_mpi_test on 3 ranks"
   "bench/train/models/published_networks_test"
   "bench/train/run/case_runner_mpi_test on 1 rank"
   "bench/train/run/train_bits_mpi_test "
