@@ -236,7 +236,7 @@ def _other_blocks(grid: Grid) -> dict[str, Block]:
     for name in grid.metric_names:
         blocks[METRIC_PREFIX + name] = _metric_block(grid, name)
     blocks["traffic"] = _block(grid, "Bytes sent per worker", {"sent": PAYLOAD})
-    blocks["traffic"].notes += grid.seed_notes()
+    blocks["traffic"].notes += table_notes.centre(grid) + grid.seed_notes()
     if speed_up.all_series(grid):
         blocks["speed-up"] = speed_up.block(grid)
     return blocks
@@ -260,7 +260,7 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
         block.csv_headers["worst"] = worst
         worst += " workers"
     legend = f"worst: the {worst}; sent: mean bytes per worker; both at "
-    block.notes = [legend + strongest, *table_notes.main(sweep, grid)]
+    block.notes = [legend + strongest, *table_notes.centre(grid), *table_notes.main(sweep, grid)]
     block.in_words[legend + strongest] = legend + skew_name(strongest)
     _note_stopping(block, grid)
     _warn_of_rows(block, grid, rows)

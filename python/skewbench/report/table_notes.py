@@ -20,6 +20,11 @@ def sampling(grid: Grid) -> list[str]:
     return sampling_notes(run.worker_counts for run in grid.runs) if grid.has_accuracy else []
 
 
+def centre(grid: Grid) -> list[str]:
+    """Returns a note for the bytes sent per worker, if some runs have a star. Their costs to a target differ."""
+    return ["on a star, the mean of the bytes sent includes the centre"] if "star" in grid.values("topology") else []
+
+
 def main(sweep: SweepResults, grid: Grid) -> list[str]:
     """Returns the notes of the main table: how it was measured, what its marks mean, and what went wrong."""
     notes = sampling(grid) + _method_notes(grid) + _chosen_notes(grid) + marks(grid)

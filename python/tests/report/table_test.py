@@ -98,6 +98,10 @@ def test_a_star_shows_upload_and_download_apart(runs):
     # Up: the mean of 1, 3, 3 and 9. Down: 8 for two workers.
     assert runs.cell().cost_text(80, "payload") == "↑≤ 4 MB ↓≤ 4 MB"
     assert "↑ a worker's bytes" in runs.text()
+    traffic = table.all_blocks(runs.load(), runs.grid())["traffic"]
+    assert traffic.rows[0][-1] == "5.33 MB"  # 8 from the centre and 4 from each leaf
+    for block in (traffic, table.brief_block(runs.load(), runs.grid())):
+        assert "includes the centre" in " ".join(block.notes)
 
 
 def test_a_sweep_may_have_a_target_for_each_skew(runs):
