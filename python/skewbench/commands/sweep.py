@@ -6,14 +6,13 @@ import sys
 
 import click
 
-from skewbench import Error
 from skewbench.commands import shared
 from skewbench.launch.progress import advise, say
 from skewbench.names import Selection
 from skewbench.sweep import slurm, sweep_file, sweeps
 from skewbench.sweep.runner import Runner, Settings
 from skewbench.sweep.sweep_cases import as_submitted
-from skewbench.sweep.tune import add_tune_table, first_trials
+from skewbench.sweep.tune import first_trials, with_tune_table
 
 
 class SweepCommands(shared.Group):
@@ -91,7 +90,8 @@ def run(
 @shared.overrides
 def status(file: str, only: str, skip: str, overrides: list[str]) -> None:
     """Count the cases by state, and show the errors of failed ones."""
-    sweeps.status(sweeps.load(as_submitted(sweep_file.load(file, overrides)), Selection(only, skip)))
+    grid = as_submitted(sweep_file.load(file, overrides))
+    sweeps.status(sweeps.load(grid, Selection(only, skip), allow_untuned=True))
 
 
 @command.command()
@@ -114,13 +114,9 @@ def tune(
     The file's [tune] table describes the search, and a file without one gets one. The learning rates go to
     NAME.rates.toml beside the file, and `sweep run` then uses them. They do not depend on --jobs.
     """
-    add_tune_table(file, holdout, overrides)
-    grid = sweep_file.load(file, overrides)
-    keys, selection = list(grid.rate_keys()), Selection(only, skip)
-    if not keys:
-        raise Error(f"{file} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
-    if not any(key in selection for key in keys):
-        raise selection.nothing_left(f"learning rate of {file}", example=keys[0])
+    selection = Selection(only, skip)
+    grid = with_tune_table(sweep_file.load(file, overrides), holdout, selection)
+    keys = grid.rate_keys()
     sweeps.check_rates(grid)
     choices = {key: choice for key, choice in grid.untuned().items() if key in selection}
     runner = Runner(Settings(jobs, ranks))

@@ -81,12 +81,15 @@ class SweepFile:
         copy.overrides = self.overrides | copy.overrides
         return copy
 
+    def with_content(self, content: dict) -> SweepFile:
+        """Returns a copy in which these keys and tables are added or replaced."""
+        copy = SweepFile(self.content | content, self.rates_path, path=self.path)
+        copy.overrides = dict(self.overrides)
+        return copy
+
     def on_gpus(self) -> SweepFile:
         """Returns a copy in which the cases that name no device run on GPUs."""
-        copy = self.with_overrides([])
-        copy.defaults = {"device": "cuda"} | self.defaults
-        copy.content = self.content | {"defaults": copy.defaults}
-        return copy
+        return self.with_content({"defaults": {"device": "cuda"} | self.defaults})
 
     def rate_key(self, choice: dict) -> str | None:
         """Returns a choice's key in the rates file, such as "algorithm=d2 skew=iid", or None if it states lr."""

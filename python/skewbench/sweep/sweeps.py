@@ -45,21 +45,26 @@ class Part:
         return {key: choice for key, choice in untuned.items() if key in needed}
 
 
-def load(file: SweepFile, selection: Selection, build_tasks: bool = False) -> Sweep:
+def load(file: SweepFile, selection: Selection, build_tasks: bool = False, allow_untuned: bool = False) -> Sweep:
     """Returns the selected cases of a sweep file. Raises Error if there are none, or one is untuned.
 
     With `build_tasks`, it runs the user's task(), to check that it is the one that was tuned.
+    With `allow_untuned`, it leaves out the untuned cases and says so, provided that others remain.
     """
     with spinner("Preparing the cases"):
         check_rates(file, build_tasks)
         part = Part(file, selection)
         by_rate = re.search("lr(?!-)", str(selection), re.IGNORECASE)  # which any untuned case may come to match
-        if untuned := list(file.untuned() if by_rate else part.searches()):
-            raise untuned_error(file, untuned[0])
+        untuned = list(file.untuned() if by_rate else part.searches())
         sweep = part.sweep()
+    if untuned and not (allow_untuned and sweep.cases):
+        raise untuned_error(file, untuned[0])
     if not sweep.cases:
         raise selection.nothing_left(f"case of {file.path}")
-    if not selection and not file.overrides:
+    if untuned:
+        say(f"Cases are left out, for lack of {counted(len(untuned), 'learning rate')}.")
+        say(str(untuned_error(file, untuned[0])))
+    elif not selection and not file.overrides:
         sweep_cases.check_findings(file, sweep.cases)
     _explain_chosen_values(sweep)
     return sweep

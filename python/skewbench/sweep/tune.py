@@ -18,10 +18,11 @@ from skewbench import Error, atomic_file, file_names, paths, user_sources
 from skewbench.file_names import LAUNCH
 from skewbench.launch import cleanup
 from skewbench.launch.progress import say
+from skewbench.names import Selection
 from skewbench.paths import WORK
 from skewbench.results import user_code
 from skewbench.results.outcome import Outcome
-from skewbench.sweep import current_task, sweep_file
+from skewbench.sweep import current_task
 from skewbench.sweep.expansion import ask_defaults, cases_of
 from skewbench.sweep.sweep_file import SweepFile
 from skewbench.sweep.task import Task
@@ -96,32 +97,40 @@ def trial_score(outcome: Outcome) -> TrialScore:
     return TrialScore((-math.inf if math.isnan(loss) else -loss,), f"loss {loss:.4g}")
 
 
-def add_tune_table(path: str, holdout: int | None, overrides: list[str]) -> None:
-    """Appends a [tune] table to a sweep file, with a grid around its current learning rate.
+def with_tune_table(file: SweepFile, holdout: int | None, selection: Selection) -> SweepFile:
+    """Returns the sweep with a [tune] table. If it had none, one is appended to its file.
 
-    The trials validate on `holdout` training samples, or on the default number. A file that has such a table is left
-    alone, so the same command resumes. Raises Error, without changing the file, if its table has another holdout,
-    or if it has no case to tune.
+    The new table's trials validate on `holdout` training samples, or on the default number.
+    Raises Error, without changing the file, if its table has another holdout, or if `selection` has nothing to tune.
     """
-    file = sweep_file.load(path, overrides)
-    if "tune" in file.content:
-        if holdout not in (None, file.tune.get("holdout")):
-            raise Error(f"{path} already has a [tune] table; set holdout = {holdout} there, or omit --holdout")
-        return
+    if "tune" in file.content and holdout not in (None, file.tune.get("holdout")):
+        raise Error(f"{file.path} already has a [tune] table; set holdout = {holdout} there, or omit --holdout")
+    choices = [choice for choice in file.choices if "lr" not in choice | file.overrides]
+    if not choices:
+        raise Error(f"{file.path} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
+    table = {} if "tune" in file.content else _tune_table(file, choices, holdout)
+    if table:
+        file = file.with_content({"tune": table})
+    keys = list(file.rate_keys())
+    if not any(key in selection for key in keys):
+        raise selection.nothing_left(f"learning rate of {file.path}", example=keys[0])
+    if table:
+        _check_writable(file)
+        lines = "".join(f"{name} = {value}\n" for name, value in table.items())
+        atomic_file.append_text(paths.find(file.path), f"\n[tune]\n{lines}")
+        say(f"Added a [tune] table to {file.path}.")
+    return file
+
+
+def _tune_table(file: SweepFile, choices: list[dict], holdout: int | None) -> dict:
+    """Returns a table with a grid around the current learning rate of the first of `choices`."""
     stated = {} if holdout is None else {"holdout": holdout}
-    trials = [choice | stated for choice in file.choices if "lr" not in choice | file.overrides]
-    if not trials:
-        raise Error(f"{path} has no learning rate to tune, because each [[grid]] or --set states 'lr'")
-    rate = float(cases_of(file, trials)[0].config["lr"])
-    table = f"\n[tune]\nlr = [{rate / 2:g}, {rate:g}, {rate * 2:g}]\n"
-    if stated:
-        table += f"holdout = {holdout}\n"
+    rate = float(cases_of(file, [choice | stated for choice in choices])[0].config["lr"])
+    table: dict = {"lr": [float(f"{factor * rate:g}") for factor in (0.5, 1, 2)], **stated}
     seeds = [(file.defaults | choice).get("seed") for choice in file.choices]
     if None not in seeds:
-        table += f"seed = {max(TUNING_SEED, *(int(str(seed)) + 1 for seed in seeds))}\n"
-    _check_writable(file)
-    atomic_file.append_text(paths.find(path), table)
-    say(f"Added a [tune] table to {path}.")
+        table["seed"] = max(TUNING_SEED, *(int(str(seed)) + 1 for seed in seeds))
+    return table
 
 
 def _check_writable(file: SweepFile) -> None:

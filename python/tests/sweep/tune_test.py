@@ -93,12 +93,21 @@ def test_a_sweep_takes_the_learning_rates_that_were_chosen_for_it(work):
 def test_only_the_selected_cases_need_a_learning_rate(work):
     work.write(TUNE + '[[grid]]\nskew = ["iid", "label"]\n[[grid]]\nskew = "third"\nlr = 0.1\n')
     assert "1 finished" in work.sweep("run", "--only", "third")
-    assert "matches 'lable'; the names look like 'skew=iid'" in work.sweep("tune", "--only", "lable", code=1)
     work.sweep("tune", "--only", "label")
     assert "2 finished" in work.sweep("run", "--skip", "iid")
-    assert "2 finished" in work.sweep("status", "--skip", "iid")
+    assert "left out" not in work.sweep("status", "--skip", "iid")
+    assert re.search(r"(?s)left out, for lack of 1 learning rate.*skew=iid.*2 finished", work.sweep("status"))
+    assert "no learning rate has been chosen for skew=iid" in work.sweep("status", "--only", "iid", code=1)
     assert "no learning rate has been chosen for skew=iid" in work.sweep("run", "--skip", "label", code=1)
     assert "no learning rate has been chosen for skew=iid" in work.sweep("run", "--only", "lr=0.05", code=1)
+
+
+@pytest.mark.parametrize("table", ["", TUNE])
+def test_a_selection_that_matches_no_search_leaves_the_file_alone(work, table):
+    work.write(table + '[[grid]]\nskew = ["iid", "label"]\n')
+    before = work.file.read_text()
+    assert "matches 'lable'; the names look like 'skew=iid'" in work.sweep("tune", "--only", "lable", code=1)
+    assert work.file.read_text() == before
 
 
 def test_an_interrupted_search_reuses_its_trials(work):
