@@ -1,4 +1,4 @@
-"""Runs in which one rank is killed, hangs or is terminated.
+"""Runs in which one rank or the launcher is killed, hangs or is terminated.
 
 Every other rank must report what it is waiting for, the exit code must be non-zero, and no process may remain.
 """
@@ -9,10 +9,12 @@ import re
 import signal
 import subprocess
 import time
+from pathlib import Path
 
-from skewbench.launch import mpi_launcher, signals
+from skewbench.launch import launch, mpi_launcher, signals
 from skewbench.results.results_file import read_run
-from tests.train.helpers import ENDLESS, RunTest, is_evaluation, rank_of
+from tests.fixture import wait_for
+from tests.train.helpers import COMMAND, ENDLESS, SMALL, RunTest, is_evaluation, rank_of, words
 
 RANKS = 3
 WORKERS_OF = ({0, 1, 2}, {3, 4}, {5, 6})  # by rank; on a ring, every rank is a neighbour of both others
@@ -113,3 +115,33 @@ class Termination(RunTest):
             signals.send_signal(signal.SIGTERM, signals.local_ranks(launcher))
 
         self.assertRegex(self.reports(self.end(hang_and_terminate, ("timeout", "0")))[0], "wait.*: timed out")
+
+
+class Killed(RunTest):
+    LONG = {**SMALL, "eval-every": "0.25", "epochs": "500", "eval-samples": "8"}  # 2001 evaluations, one a step
+
+    def test_no_shared_memory_is_left_when_the_launcher_is_killed(self):
+        unset = {name: value for name, value in os.environ.items() if name not in launch.PLACES}
+        with subprocess.Popen(
+            [
+                *COMMAND,
+                "--ranks",
+                "2",
+                *words(self.LONG),
+                "--out",
+                self.folder / "left.h5",
+            ],
+            env=unset,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        ) as process:
+            while not is_evaluation(process.stdout.readline()):
+                self.assertIsNone(process.poll())
+            launcher = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().strip()
+            place = re.search(rf"{launch.PLACES[0]}=([^\0]+)", Path(f"/proc/{launcher}/environ").read_text())[1]
+            if self.launcher.kind == mpi_launcher.OPENMPI:
+                self.assertEqual(len(list(Path(place).glob("*_segment.*"))), 2)
+            os.kill(int(launcher), signal.SIGKILL)
+        self.assertEqual(process.returncode, 128 + signal.SIGKILL)
+        wait_for(lambda: not Path(place).exists())

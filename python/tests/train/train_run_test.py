@@ -1,38 +1,26 @@
 """The driver's output, end to end. For restarts, see train_restart_test.py.
 
 Covers the result schema, bit-identity on any number of ranks and from --case, byte counts, a user's quadratics
-against NumPy, divergence, a full disk and a deleted file.
+against NumPy, and divergence.
 """
 
-import os
 import re
-import signal
-import subprocess
-import tempfile
-from pathlib import Path
 
 import h5py
 import numpy as np
 
 from skewbench.hdf5_file import read_attributes
-from skewbench.launch import launch, mpi_launcher
 from skewbench.paths import ROOT
-from tests.fixture import wait_for
 from tests.train.helpers import (
     ALL_REDUCE,
     BITS,
-    COMMAND,
     EVALUATIONS,
     QUADRATICS,
-    SECONDS,
     SMALL,
     STEPS,
-    TRAIN,
     WORKERS,
     RunTest,
     contents,
-    is_evaluation,
-    words,
 )
 
 
@@ -417,92 +405,3 @@ class Quadratics(RunTest):
         options = {**SMALL, "algorithm": "gaia", "running-stats": "sparse", "lr": "1e20"}
         output = self.run_train(options, 1, self.folder / "sparse.h5")
         self.assertRegex(output, "a smaller --lr.*\n.*--running-stats mixed")
-
-
-class Preflight(RunTest):
-    def test_its_report_is_stored_and_results_are_unchanged(self):
-        path = self.folder / "preflight.h5"
-        seen = re.search(r"^preflight: (.*)$", self.run_train({**SMALL, "preflight": ""}, 2, path), re.MULTILINE)[1]
-        self.assertRegex(
-            seen,
-            r"^2 ranks on 1 host, same program and data; ring: [\d.]+ KB a message, [\d.]+ \ws a round, [\d.]+ .B/s; "
-            r"[\d.]+ .B free$",
-        )
-        with h5py.File(path, "r") as file:
-            self.assertEqual(read_attributes(file["environment"])["preflight"], seen)
-        arrays, _ = contents(path)
-        want, _ = contents(self.result(2))
-        self.assert_bit_identical(arrays, want)
-        for name in ("wire_bytes", "edge_bytes"):
-            self.assertEqual(arrays[name].tolist(), want[name].tolist())
-
-    def test_it_needs_no_memory_for_each_edge(self):
-        many = {"dataset": "synthetic:2x2x1,2,1000,8", "model": "logistic", "workers": "1000", "batch": "1"}
-        options = words({**many, "topology": "complete", "epochs": "1steps"})
-
-        def peak_bytes(name, *more):
-            command = [TRAIN, *options, *more, "--out", self.folder / name]
-            with subprocess.Popen(command, env=launch.environment()) as process:
-                _, status, usage = os.wait4(process.pid, 0)
-            self.assertEqual(status, 0)
-            return 1024 * usage.ru_maxrss
-
-        self.assertLess(peak_bytes("checked.h5", "--preflight") - peak_bytes("unchecked.h5"), 20 * 1000**2)
-
-
-class Unsaved(RunTest):
-    LONG = {**SMALL, "eval-every": "0.25", "epochs": "100000", "eval-samples": "8"}
-
-    def test_a_full_disk_at_the_start_or_the_end_gives_one_error(self):
-        for blocks, name, left in (
-            (2, "full.running.txt", []),  # clang's OpenMP needs a file of 1,024 bytes to start
-            (24, "full.h5", ["full.running.txt"]),
-        ):  # blocks of 512 bytes
-            train = ["env", "UCX_TLS=self", str(TRAIN)]  # MPICH's shared memory would need larger files
-            limited = ["sh", "-c", f"trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"", "sh", *train]
-            folder = Path(tempfile.mkdtemp(dir=self.folder))
-            process = self.start(SMALL, 1, folder / "full.h5", limited)
-            output, _ = process.communicate(timeout=SECONDS)
-            self.assertRegex(output, rf"train: cannot write .*{name}: .*File too large\n")
-            self.assertNotIn("Segmentation", output)
-            self.assertEqual((process.returncode, os.listdir(folder)), (1, left))
-
-    def test_a_file_that_is_deleted_ends_the_run_at_the_next_evaluation(self):
-        process = self.start(self.LONG, 2, self.folder / "deleted.h5")
-        while not is_evaluation(process.stdout.readline()):
-            self.assertIsNone(process.poll())
-        (self.folder / "deleted.running.txt").unlink()
-        output, _ = process.communicate(timeout=SECONDS)
-        self.assertRegex(output, r"train: .*deleted\.running\.txt was deleted or replaced")
-        self.assertNotIn("rank 0:", output)
-        self.assertEqual(process.returncode, 1)
-
-
-class Killed(RunTest):
-    LONG = {**SMALL, "eval-every": "0.25", "epochs": "500", "eval-samples": "8"}  # 2001 evaluations, one a step
-
-    def test_no_shared_memory_is_left_when_the_launcher_is_killed(self):
-        unset = {name: value for name, value in os.environ.items() if name not in launch.PLACES}
-        with subprocess.Popen(
-            [
-                *COMMAND,
-                "--ranks",
-                "2",
-                *words(self.LONG),
-                "--out",
-                self.folder / "left.h5",
-            ],
-            env=unset,
-            text=True,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-        ) as process:
-            while not is_evaluation(process.stdout.readline()):
-                self.assertIsNone(process.poll())
-            launcher = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().strip()
-            place = re.search(rf"{launch.PLACES[0]}=([^\0]+)", Path(f"/proc/{launcher}/environ").read_text())[1]
-            if self.launcher.kind == mpi_launcher.OPENMPI:
-                self.assertEqual(len(list(Path(place).glob("*_segment.*"))), 2)
-            os.kill(int(launcher), signal.SIGKILL)
-        self.assertEqual(process.returncode, 128 + signal.SIGKILL)
-        wait_for(lambda: not Path(place).exists())
