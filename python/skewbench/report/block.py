@@ -72,10 +72,15 @@ class Block:
         )
 
     def with_named_columns(self, wanted: Collection[str]) -> Block:
-        """Returns the labels and the columns of these names. If one group is left, the title names it."""
+        """Returns the labels and the columns of these names. If one group is left, the title names it.
+
+        A note that starts with a column's header and a colon is left out with that column.
+        """
         others = range(self.labels, len(self.header))
         named = [column for column in others if not set(wanted).isdisjoint(self.column_names(column))]
         block = self.with_columns([*range(self.labels), *named])
+        left_out = tuple(f"{self.header[column]}: " for column in others if column not in named)
+        block.notes = [note for note in self.notes if not note.startswith(left_out)]
         groups = [group for group, _ in block.groups() if group]
         if len(groups) == 1 and all(": " in name for name in block.header[self.labels :]):
             words = block.worded()

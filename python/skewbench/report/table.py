@@ -259,9 +259,10 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     if sample_size(grid.runs):
         block.csv_headers["worst"] = worst
         worst += " workers"
-    legend = f"worst: the {worst}; sent: mean bytes per worker; both at "
-    block.notes = [legend + strongest, *table_notes.centre(grid), *table_notes.main(sweep, grid)]
-    block.in_words[legend + strongest] = legend + skew_name(strongest)
+    for legend in (f"worst: the {worst} at ", "sent: mean bytes per worker at "):
+        block.notes.append(legend + strongest)
+        block.in_words[legend + strongest] = legend + skew_name(strongest)
+    block.notes += [f"sent: {note}" for note in table_notes.centre(grid)] + table_notes.main(sweep, grid)
     _note_stopping(block, grid)
     _warn_of_rows(block, grid, rows)
     block.warn(sweep.problems)

@@ -183,6 +183,15 @@ def test_cases_and_columns_can_be_selected(runs):
         report(runs.folder, "--only", "gaia")
 
 
+@pytest.mark.parametrize("column", ["iid", "worst", "sent"])
+def test_the_notes_of_a_column_leave_with_it(runs, column):
+    runs.write([[0.1] * 3, [0.9] * 3], {"topology": "star", "workers": "3"})
+    printed = report(runs.folder, "--brief", "--columns", column)
+    assert ("worst worker" in printed) == (column == "worst")
+    assert ("bytes per worker" in printed) == ("includes the centre" in printed) == (column == "sent")
+    assert "one seed" in printed
+
+
 def test_no_notes_keeps_the_warnings(runs):
     runs.write(warning="the clock was wrong")
     notes = re.findall("(?m)^- (.*)", report(runs.folder, "--no-notes"))
