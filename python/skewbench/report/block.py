@@ -19,6 +19,7 @@ class Block:
     rows: list[list]
     labels: int = 1
     notes: list[str] = field(default_factory=list)
+    legends: dict[str, str] = field(default_factory=dict)  # {note: header}, for notes that explain only one column
     best: set[tuple[int, int]] = field(default_factory=set)  # (row, column) of the cells that LaTeX sets in bold
     name: str = ""  # for the LaTeX label; the default is the title
     setting: str = ""  # what all rows share, for the LaTeX caption
@@ -72,15 +73,11 @@ class Block:
         )
 
     def with_named_columns(self, wanted: Collection[str]) -> Block:
-        """Returns the labels and the columns of these names. If one group is left, the title names it.
-
-        A note that starts with a column's header and a colon is left out with that column.
-        """
+        """Returns the labels and the columns of these names. If one group is left, the title names it."""
         others = range(self.labels, len(self.header))
         named = [column for column in others if not set(wanted).isdisjoint(self.column_names(column))]
         block = self.with_columns([*range(self.labels), *named])
-        left_out = tuple(f"{self.header[column]}: " for column in others if column not in named)
-        block.notes = [note for note in self.notes if not note.startswith(left_out)]
+        block.notes = [note for note in self.notes if note not in self.legends or self.legends[note] in block.header]
         groups = [group for group, _ in block.groups() if group]
         if len(groups) == 1 and all(": " in name for name in block.header[self.labels :]):
             words = block.worded()

@@ -259,10 +259,12 @@ def brief_block(sweep: SweepResults, grid: Grid) -> Block:
     if sample_size(grid.runs):
         block.csv_headers["worst"] = worst
         worst += " workers"
-    for legend in (f"worst: the {worst} at ", "sent: mean bytes per worker at "):
-        block.notes.append(legend + strongest)
+    for header, meaning in (("worst", f"the {worst}"), ("sent", "mean bytes per worker")):
+        legend = f"{header}: {meaning} at "
+        block.legends[legend + strongest] = header
         block.in_words[legend + strongest] = legend + skew_name(strongest)
-    block.notes += [f"sent: {note}" for note in table_notes.centre(grid)] + table_notes.main(sweep, grid)
+    block.legends |= dict.fromkeys(table_notes.centre(grid), "sent")
+    block.notes = [*block.legends, *table_notes.main(sweep, grid)]
     _note_stopping(block, grid)
     _warn_of_rows(block, grid, rows)
     block.warn(sweep.problems)

@@ -43,6 +43,10 @@ def test_show_selects_cells_and_columns():
         paper("show", "dpa-fashion-mnist", "--details", "--columns", "verdikt")
 
 
+def test_a_table_keeps_its_caveats_whichever_columns_it_shows():
+    assert "published: figure labels" in paper("show", "quagmire-norms", "--details", "--columns", "verdict")
+
+
 def test_show_gives_differences_and_verdicts_on_request():
     shown = paper("show", "DPA-Fashion-MNIST")
     assert "76.977 / 64.6‡" in shown and "the mean of 5 to 40 seeds" in shown and "undecided" not in shown
