@@ -23,7 +23,7 @@ def table_parts(
 ) -> list[Part]:
     """Returns those sweeps of a table that have a selected case. Raises Error.
 
-    A sweep with published or assumed learning rates leaves out its untuned cases, unless `tune` is set.
+    If one of them has published or assumed learning rates, untuned cases are left out, unless `tune` is set.
     """
     # The driver is not asked, since naming a case may need a dataset that is of no use without the GPU.
     devices = {str(options.get("device")).lower() for file in files for options in file.stated_cases()}
@@ -35,11 +35,12 @@ def table_parts(
             "  --set device=cpu   runs it on CPUs; `skewbench paper list` has the cost\n"
             "  --cluster FILE     submits it to Slurm"
         )
+    has_fixed_rates = any("lr" in choice for file in files for choice in file.choices)
     parts = []
     for file in files:
         check_tasks(file, build=not dry_run)
         untuned = file.untuned()
-        if untuned and not tune and any("lr" in choice for choice in file.choices):
+        if untuned and not tune and has_fixed_rates:
             say(f"{file.name}: fixed learning rates only; --tune also searches {len(untuned)} of our own")
             file.choices = [choice for choice in file.choices if file.rate_key(choice) not in untuned]
         part = Part(file, selection)

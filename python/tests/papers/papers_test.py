@@ -6,7 +6,7 @@ import pytest
 
 from skewbench import Error, paths
 from skewbench.names import Selection
-from skewbench.papers import costs, published
+from skewbench.papers import costs, published, training
 from skewbench.sweep import sweep_file
 from skewbench.sweep.sweeps import Part
 
@@ -39,6 +39,28 @@ def test_published_learning_rates_need_no_tuning(cli, tmp_path):
     with_tuning = cli(*command, "--tune").stdout
     assert re.findall(r"--out results/(\w+)/", with_tuning) == ["tuning", "runs"]
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_variant_without_learning_rates_is_tuned_only_on_request(tmp_path):
+    def names(sweeps, tune):
+        grids = {"table": {"lr": 0.1}, "variant": {"seed": 1}}
+        contents = [{"name": name, "grid": [grids[name]], "tune": {"lr": [0.1, 0.2]}} for name in sweeps]
+        files = [sweep_file.SweepFile(content, tmp_path / "rates.toml") for content in contents]
+        parts = training.table_parts("table", files, tune, Selection(), needs_gpu_here=False, dry_run=True)
+        return [part.file.name for part in parts]
+
+    assert names(["table", "variant"], tune=False) == ["table"]
+    assert names(["table", "variant"], tune=True) == ["table", "variant"]
+    assert names(["variant"], tune=False) == ["variant"]
+
+
+def test_the_cases_of_qgm_ring_are_cases_of_its_table():
+    def cases(file):
+        ignored = {"eval-every": 0, "eval-full": 0}
+        return [{name: str(value) for name, value in case.items()} | ignored for case in file.stated_cases()]
+
+    table, variant = map(cases, published.sweep_files("qgm-cifar10"))
+    assert [case in table for case in variant] == [True] * 3
 
 
 def test_a_dry_run_ends_with_the_cost_and_says_that_no_verdict_is_possible(cli):

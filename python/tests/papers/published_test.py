@@ -246,7 +246,7 @@ def test_the_driver_accepts_every_smoke_test(splits_elsewhere):
         ("relaysum-table2", 156),
         ("quagmire-norms", 96 + 4 + 1 + 8 + 2),
         ("quagmire-models", 192),
-        ("qgm-cifar10", 2 * 54 * 3),
+        ("qgm-cifar10", 2 * 54 * 3 + 3),
         ("scadles-figure6", 96),
         ("jobs/sweeps/accuracy_lost.toml", 725),
     ],
