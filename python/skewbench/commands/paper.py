@@ -83,15 +83,15 @@ def run(
         files = [file.on_gpus() for file in files]
     needs_gpu_here = not (cluster or dry_run)
     parts = training.table_parts(name, files, tune, Selection(only, skip), needs_gpu_here, dry_run)
-    if not (dry_run or smoke):
-        training.say_outlook(table, parts)
     runner = Runner(Settings(jobs, ranks, store=store))
+    if not (dry_run or smoke):
+        training.say_outlook(runner, table, parts)
     if cluster:
         training.submit_table(parts, cluster, dry_run)
     else:
         training.run_table(runner, parts, dry_run)
     if dry_run and not smoke:  # last, or the commands would scroll it away
-        training.say_outlook(table, parts)
+        training.say_outlook(runner, table, parts)
     counts_differ = False
     if not (cluster or dry_run or runner.is_stopped):
         if table.is_exact:

@@ -7,7 +7,7 @@ import math
 from skewbench import Error
 from skewbench.launch import processors
 from skewbench.launch.progress import say
-from skewbench.names import Selection
+from skewbench.names import Selection, counted
 from skewbench.papers import costs, tables
 from skewbench.papers.published import PublishedTable
 from skewbench.sweep import slurm, sweeps
@@ -51,17 +51,17 @@ def table_parts(
     return parts
 
 
-def say_outlook(table: PublishedTable, parts: list[Part]) -> None:
-    """Says what the cases cost, and whether they can lead to a verdict."""
+def say_outlook(runner: Runner, table: PublishedTable, parts: list[Part]) -> None:
+    """Says what the cases without a result cost, and whether the table can get a verdict."""
     cases = []
     for part in parts:
-        for case in part.sweep(untuned="guess").cases:
+        for case in sweeps.without_result(runner, part.sweep(untuned="guess")):
             files = {name: case.stated[name] for name in ("dataset", "task") if name in case.stated}  # no checksums
             cases.append(case.config | files)
     estimate = costs.Costs().estimate(cases)
-    if not math.isnan(estimate.seconds):
+    if cases and not math.isnan(estimate.seconds):
         searches = " The searches for learning rates cost extra." if any(part.searches() for part in parts) else ""
-        say(f"In all, these cases take {estimate.text()}.{searches}")
+        say(f"Training {counted(len(cases), 'case')} without a result takes {estimate.text()}.{searches}")
     for warning in tables.verdict_warnings(table):
         say(f"{warning}.")
 

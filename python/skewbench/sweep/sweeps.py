@@ -117,6 +117,19 @@ def _task(runner: Runner, sweep: Sweep, case: Case, writer: stored.Writer) -> Ta
     return Task(case, RUNS / sweep.name, sweep.ranks, sweep.timeout, store if runner.settings.store else None)
 
 
+def _stored_outcomes(runner: Runner, sweep: Sweep) -> dict[str, Outcome]:
+    """Returns the stored runs by their case. They replace a run only for a runner that stores."""
+    builds = {case.name: case.build_hash for case in sweep.cases}
+    return stored.checked_outcomes(stored.runs(), builds) if runner.settings.store else {}
+
+
+def without_result(runner: Runner, sweep: Sweep) -> list[Case]:
+    """Returns the cases that lack a result for this runner, including those that are running or queued."""
+    known = _stored_outcomes(runner, sweep)
+    outcomes = read_outcomes(sweep, case_state.Folder(RUNS / sweep.name))
+    return [case for case, outcome in zip(sweep.cases, outcomes) if not known.get(case.name, outcome).complete]
+
+
 def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | None = None) -> None:
     """Runs the cases that lack a result. A runner that stores skips the stored cases, and stores all others.
 
@@ -125,8 +138,7 @@ def run(runner: Runner, sweep: Sweep, dry_run: bool = False, repeated: str | Non
     began = time.monotonic()
     folder = RUNS / sweep.name
     snapshot = case_state.Folder(folder)
-    builds = {case.name: case.build_hash for case in sweep.cases}
-    known = stored.checked_outcomes(stored.runs(), builds) if runner.settings.store else {}
+    known = _stored_outcomes(runner, sweep)
     writer = stored.Writer(sweep.name)
     tasks, multi_node = [], 0
     current = {name for name, outcome in known.items() if not runner.is_due(outcome)}

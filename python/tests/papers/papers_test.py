@@ -7,8 +7,10 @@ import pytest
 from skewbench import Error, paths
 from skewbench.names import Selection
 from skewbench.papers import costs, published, training
-from skewbench.sweep import sweep_file
+from skewbench.sweep import sweep_file, sweeps
+from skewbench.sweep.runner import Runner, Settings
 from skewbench.sweep.sweeps import Part
+from skewbench.sweep.task import Task
 
 
 def test_a_table_runs_the_matching_cases_of_its_variants_too(cli):
@@ -42,9 +44,9 @@ def test_published_learning_rates_need_no_tuning(cli, tmp_path):
 
 
 def test_a_variant_without_learning_rates_is_tuned_only_on_request(tmp_path):
-    def names(sweeps, tune):
+    def names(given, tune):
         grids = {"table": {"lr": 0.1}, "variant": {"seed": 1}}
-        contents = [{"name": name, "grid": [grids[name]], "tune": {"lr": [0.1, 0.2]}} for name in sweeps]
+        contents = [{"name": name, "grid": [grids[name]], "tune": {"lr": [0.1, 0.2]}} for name in given]
         files = [sweep_file.SweepFile(content, tmp_path / "rates.toml") for content in contents]
         parts = training.table_parts("table", files, tune, Selection(), needs_gpu_here=False, dry_run=True)
         return [part.file.name for part in parts]
@@ -66,6 +68,22 @@ def test_the_cases_of_qgm_ring_are_cases_of_its_table():
 def test_a_dry_run_ends_with_the_cost_and_says_that_no_verdict_is_possible(cli):
     output = " ".join(cli("paper", "run", "fedavg-fashion-mnist", "--dry-run", "--only", "/iid/").stdout.split())
     assert re.search(r"--out .* core-hours on CPUs.* cannot get a verdict: the scale of the pixels", output)
+
+
+def test_the_cost_leaves_out_stored_cases_only_if_they_would_not_run(cli):
+    command = ["paper", "run", "quagmire-models", "--set", "device=cpu", "--only", "/lenet/.*/seed1/", "--dry-run"]
+    assert "Training 8 cases without a result" in cli(*command).stdout
+    assert "core-hours" not in cli(*command, "--store").stdout
+
+
+def test_a_finished_case_no_longer_lacks_a_result(tmp_path, monkeypatch):
+    monkeypatch.setattr(sweeps, "RUNS", tmp_path)
+    options = {"dataset": "synthetic:4x4x1,2,20,4", "model": "logistic", "workers": 2, "batch": 2, "epochs": 1}
+    file = sweep_file.SweepFile({"name": "s", "defaults": options, "grid": [{"seed": [1, 2]}]})
+    runner = Runner(Settings(ranks=1))
+    (finished,) = Part(file, Selection("/seed1")).sweep().cases
+    runner.run_embedded(Task(finished, tmp_path / "s"), lambda: None)
+    assert [case.config["seed"] for case in sweeps.without_result(runner, Part(file).sweep())] == ["2"]
 
 
 def test_a_variant_runs_alone_by_its_name(cli):
