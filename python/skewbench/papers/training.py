@@ -11,11 +11,12 @@ from skewbench.names import Selection, counted
 from skewbench.papers import costs, tables
 from skewbench.papers.published import PublishedTable
 from skewbench.sweep import slurm, sweeps
+from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import check_tasks
 from skewbench.sweep.runner import Runner
 from skewbench.sweep.sweep_file import SweepFile
 from skewbench.sweep.sweeps import Part
-from skewbench.sweep.tune import first_trials
+from skewbench.sweep.tune import MIN_TRIALS, first_trials, trial_case
 
 
 def table_parts(
@@ -41,7 +42,7 @@ def table_parts(
         check_tasks(file, build=not dry_run)
         untuned = file.untuned()
         if untuned and not tune and has_fixed_rates:
-            say(f"{file.name}: fixed learning rates only; --tune also searches {len(untuned)} of our own")
+            say(f"{file.name}: fixed learning rates only; --tune also searches for our own")
             file.choices = [choice for choice in file.choices if file.rate_key(choice) not in untuned]
         part = Part(file, selection)
         if part.sweep().cases or part.searches():
@@ -51,17 +52,29 @@ def table_parts(
     return parts
 
 
+def _estimate(cases: list[Case]) -> costs.Estimate:
+    configs = []
+    for case in cases:
+        files = {name: case.stated[name] for name in ("dataset", "task") if name in case.stated}  # no checksums
+        configs.append(case.config | files)
+    return costs.Costs().estimate(configs)
+
+
 def say_outlook(runner: Runner, table: PublishedTable, parts: list[Part]) -> None:
-    """Says what the cases without a result cost, and whether the table can get a verdict."""
-    cases = []
+    """Says what the cases without a result and their searches cost, and whether the table can get a verdict."""
+    cases, trials = [], []
     for part in parts:
-        for case in sweeps.without_result(runner, part.sweep(untuned="guess")):
-            files = {name: case.stated[name] for name in ("dataset", "task") if name in case.stated}  # no checksums
-            cases.append(case.config | files)
-    estimate = costs.Costs().estimate(cases)
-    if cases and not math.isnan(estimate.seconds):
-        searches = " The searches for learning rates cost extra." if any(part.searches() for part in parts) else ""
-        say(f"Training {counted(len(cases), 'case')} without a result takes {estimate.text()}.{searches}")
+        cases += sweeps.without_result(runner, part.sweep())
+        cases += [case for _, case in part.untuned_cases()]
+        trials += [trial_case(part.file, choice, part.file.rates[0]) for choice in part.searches().values()]
+    estimate = _estimate(cases)
+    if not cases:
+        say("Every selected case has a result.")
+    elif not math.isnan(estimate.seconds):
+        say(f"Training {counted(len(cases), 'case')} without a result takes {estimate.text()}.")
+        if trials:
+            hours = _estimate(MIN_TRIALS * trials).hours
+            say(f"Searching {counted(len(trials), 'learning rate')} adds {hours} core-hours or more.")
     for warning in tables.verdict_warnings(table):
         say(f"{warning}.")
 
@@ -71,7 +84,7 @@ def run_table(runner: Runner, parts: list[Part], dry_run: bool) -> None:
     for part in parts:
         searches = part.searches()
         if searches:
-            say(f"{part.file.name}: {len(searches)} learning rates are searched first")
+            say(f"{part.file.name}: searching {counted(len(searches), 'learning rate')} first")
             trials = first_trials(part.file, searches)
             if dry_run:
                 runner.print_commands(trials)
@@ -87,7 +100,8 @@ def submit_table(parts: list[Part], cluster: str, dry_run: bool) -> None:
     for part in parts:
         searches = part.searches()
         if searches:
-            say(f"{part.file.name}: {len(searches)} learning rates are missing; without --cluster, they are searched")
+            lacking = counted(len(searches), "learning rate")
+            say(f"{part.file.name} lacks {lacking}; the search runs only without --cluster")
         sweep = part.sweep()
         if sweep.cases:
             slurm.submit_sweep(sweep, cluster, dry_run)

@@ -108,8 +108,7 @@ def expand(file: SweepFile, untuned: str = "error") -> Sweep:
     """Returns the distinct cases, with their tuned learning rates. It starts nothing that the file names.
 
     Args:
-        untuned: what becomes of a case without a tuned learning rate. "error" raises Error, "skip" omits the
-            case, and "guess" gives it the lowest value of [tune].
+        untuned: what becomes of a case without a tuned learning rate. "error" raises Error, and "skip" omits it.
     """
     check_defaults(file)
     choices = []
@@ -117,8 +116,6 @@ def expand(file: SweepFile, untuned: str = "error") -> Sweep:
         key = file.rate_key(choice)
         if key is None:
             choices.append(choice)
-        elif untuned == "guess":
-            choices.append(choice | {"lr": file.rates[0]})
         elif untuned == "error":
             raise untuned_error(file, key)
     distinct: dict[str, Case] = {}

@@ -30,19 +30,23 @@ class Part:
     file: SweepFile
     selection: Selection = Selection()
 
-    def sweep(self, untuned: str = "skip") -> Sweep:
-        """Returns the cases that have a learning rate. `untuned` is as for expand()."""
-        sweep = expand(self.file, untuned)
+    def sweep(self) -> Sweep:
+        """Returns the cases that have a learning rate."""
+        sweep = expand(self.file, untuned="skip")
         sweep.cases = [case for case in sweep.cases if case.name in self.selection]
         return sweep
 
-    def searches(self) -> dict[str, dict]:
-        """Returns those of SweepFile.untuned() that the cases need. Their names use a placeholder for `lr`."""
+    def untuned_cases(self) -> list[tuple[dict, Case]]:
+        """Returns the cases that lack a learning rate, each after its choice. They have a placeholder for `lr`."""
         untuned = self.file.untuned()
         choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
         cases = cases_of(self.file, [choice | {"lr": self.file.rates[0]} for choice in choices])
-        needed = {self.file.rate_key(choice) for choice, case in zip(choices, cases) if case.name in self.selection}
-        return {key: choice for key, choice in untuned.items() if key in needed}
+        return [(choice, case) for choice, case in zip(choices, cases) if case.name in self.selection]
+
+    def searches(self) -> dict[str, dict]:
+        """Returns those of SweepFile.untuned() that the cases need."""
+        needed = {self.file.rate_key(choice) for choice, _ in self.untuned_cases()}
+        return {key: choice for key, choice in self.file.untuned().items() if key in needed}
 
 
 def load(file: SweepFile, selection: Selection, build_tasks: bool = False, allow_untuned: bool = False) -> Sweep:

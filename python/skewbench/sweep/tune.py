@@ -23,11 +23,13 @@ from skewbench.paths import WORK
 from skewbench.results import user_code
 from skewbench.results.outcome import Outcome
 from skewbench.sweep import current_task
+from skewbench.sweep.case import Case
 from skewbench.sweep.expansion import ask_defaults, cases_of
 from skewbench.sweep.sweep_file import SweepFile
 from skewbench.sweep.task import Task
 
 FOLDER = WORK / "results/tuning"
+MIN_TRIALS = 4  # of climb(): its start, both neighbours, and a much lower index
 MAX_MOVES = 30  # along the grid, before a search gives up
 TUNING_SEED = 100  # of a new [tune] table, unless the sweep reports that seed
 HOLDOUT_FRACTION = 0.1  # of the training set, unless [tune] states a holdout
@@ -145,6 +147,12 @@ def _scratch_folder() -> Path:
     return Path(cleanup.process_folder())
 
 
+def trial_case(file: SweepFile, choice: dict, rate: float) -> Case:
+    """Returns the case that tries a learning rate for a choice."""
+    (case,) = cases_of(file.for_trials(), [choice | file.tune | {"lr": rate}])
+    return case
+
+
 class Search:
     """The search for one learning rate. `key` names it in the rates file, and `choice` holds its [[grid]] values."""
 
@@ -221,8 +229,7 @@ class Search:
             self.scores[index] = trial_score(outcome)
             return self.next_tasks()
 
-        options = self.options | self.file.tune | self.holdout | {"lr": self._rate(index)}
-        (case,) = cases_of(self.file.for_trials(), [options])
+        case = trial_case(self.file, self.options | self.holdout, self._rate(index))
         case.stem = file_names.stem(case.name, case.config, [*self.options, "lr"])
         short_key = re.sub(r"\b(algorithm|skew|topology)=", "", self.key)  # their values are unambiguous
         case.label = f"{short_key} lr={self._rate(index):g}"

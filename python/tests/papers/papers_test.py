@@ -70,10 +70,29 @@ def test_a_dry_run_ends_with_the_cost_and_says_that_no_verdict_is_possible(cli):
     assert re.search(r"--out .* core-hours on CPUs.* cannot get a verdict: the scale of the pixels", output)
 
 
+def outlook(cli, table, only, *options):
+    command = ["paper", "run", table, "--set", "device=cpu", "--only", only, "--dry-run", *options]
+    return " ".join(cli(*command).stdout.split())
+
+
+def cost(text):
+    cases, hours = re.search(r"Training (\d+) cases? without a result takes an estimated ([\d.]+)", text).groups()
+    return int(cases), float(hours)
+
+
 def test_the_cost_leaves_out_stored_cases_only_if_they_would_not_run(cli):
-    command = ["paper", "run", "quagmire-models", "--set", "device=cpu", "--only", "/lenet/.*/seed1/", "--dry-run"]
-    assert "Training 8 cases without a result" in cli(*command).stdout
-    assert "core-hours" not in cli(*command, "--store").stdout
+    stored, missing = "/lenet/.*/iid/gaia.*/seed1/", "/googlenet/.*/iid/gaia.*/seed1/"
+    cases, hours = cost(outlook(cli, "quagmire-models", f"{stored}|{missing}"))
+    cases_left, hours_left = cost(outlook(cli, "quagmire-models", f"{stored}|{missing}", "--store"))
+    assert (cases, cases_left) == (2, 1) and hours_left < hours
+    assert "Every selected case has a result" in outlook(cli, "quagmire-models", stored, "--store")
+
+
+def test_the_cost_counts_a_tuned_case_whose_search_includes_the_published_rate(cli):
+    cases, hours = cost(outlook(cli, "scadles-figure6", "vgg19.*/seed1/"))
+    tuned = outlook(cli, "scadles-figure6", "vgg19.*/seed1/", "--tune")
+    assert cost(tuned) == (2 * cases, pytest.approx(2 * hours, rel=0.05))
+    assert re.search(r"Searching 8 learning rates adds [\d,]+ core-hours or more", tuned)
 
 
 def test_a_finished_case_no_longer_lacks_a_result(tmp_path, monkeypatch):
@@ -100,7 +119,7 @@ def configs_of(tmp_path, monkeypatch):
     def configs(files, only="", skip=""):
         try:
             parts = [Part(file, Selection(only, skip)) for file in files]
-            return [case.config for part in parts for case in part.sweep(untuned="guess").cases]
+            return [case.config for part in parts for case in part.sweep().cases]
         except Error as error:
             if "skewbench data fetch" in str(error):
                 pytest.skip(str(error))

@@ -30,11 +30,10 @@ def rates(sweep):
     return [case.config["lr"] for case in sweep.cases]
 
 
-def test_an_untuned_case_is_refused_skipped_or_guessed(half_tuned):
+def test_an_untuned_case_is_refused_or_skipped(half_tuned):
     with pytest.raises(Error, match="no learning rate has been chosen for skew=label:100"):
         expand(half_tuned)
     assert rates(expand(half_tuned, untuned="skip")) == ["0.2", "0.2", "0.3"]
-    assert rates(expand(half_tuned, untuned="guess")) == ["0.2", "0.2", "0.01", "0.01", "0.3"]
 
 
 def test_an_overridden_learning_rate_needs_no_tuning(half_tuned):

@@ -350,7 +350,7 @@ GRID = '[[grid]]\nskew = "iid"\n'
 def test_an_invalid_sweep_file_is_rejected(work, text, message):
     work.write(text, head="")
     with pytest.raises(Error, match=message):
-        expand(sweep_file.load(work.file), untuned="guess")
+        expand(sweep_file.load(work.file), untuned="skip")
 
 
 def test_a_character_that_the_locale_lacks_does_not_stop_the_runner(work):

@@ -54,7 +54,7 @@ def test_a_single_peak_is_found_from_any_start(distance_to_cliff):
     for start in range(-10, 11):
         tried.clear()
         assert tune.climb(score, start) == 0
-        assert len(tried) <= abs(start) + 4
+        assert tune.MIN_TRIALS <= len(tried) <= abs(start) + 4
 
 
 def test_a_second_peak_at_unstable_learning_rates_is_avoided():
