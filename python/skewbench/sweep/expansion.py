@@ -135,6 +135,13 @@ def expand(file: SweepFile, untuned: str = "error") -> Sweep:
     )
 
 
+def untuned_cases(file: SweepFile) -> list[tuple[dict, Case]]:
+    """Returns the cases that lack a learning rate, each after its choice. They have a placeholder for `lr`."""
+    untuned = file.untuned()
+    choices = [choice for choice in file.choices if file.rate_key(choice) in untuned]
+    return list(zip(choices, cases_of(file, [choice | {"lr": file.rates[0]} for choice in choices])))
+
+
 def unnamed_cases(file: SweepFile) -> list[Case]:
     """Returns a Case for each choice, without asking the driver. It has only the stated options, and no case string."""
     cases = []

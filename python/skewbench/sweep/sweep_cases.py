@@ -19,7 +19,7 @@ from skewbench.results.results_file import UNFINISHED_NAME, UnreadableResult, re
 from skewbench.results.run import Run
 from skewbench.sweep import case_state, driver, gres, sweep_file
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import expand, unnamed_cases, untuned_error
+from skewbench.sweep.expansion import expand, unnamed_cases, untuned_cases, untuned_error
 
 RUNS = paths.WORK / "results/runs"
 LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
@@ -47,9 +47,11 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     problem = None
     try:
         expected = _tuned_cases(file)
+        waiting = [case for _, case in untuned_cases(file)]
     except Error as error:
-        expected, problem = unnamed_cases(file), error
-    sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, is_tuned)
+        expected, waiting, problem = unnamed_cases(file), [], error
+    tuned = expected + waiting if is_tuned else []
+    sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, tuned)
     if problem and driver.is_built() and not any(outcome.run for outcome in sweep.cases[: len(expected)]):
         raise problem
     sweep.claim = _claim(file, expected, sweep.cases)
@@ -167,12 +169,12 @@ def collect(
     stored_runs: Sequence[stored.StoredRun] = (),
     check_build: bool = False,
     only_expected: bool = False,
-    is_tuned: bool = False,
+    tuned: Sequence[Case] = (),
 ) -> SweepResults:
     """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs.
 
     One of `stored_runs` stands in for an expected case that has neither finished nor failed.
-    With `is_tuned`, it omits runs that differ from an expected case only in their learning rate.
+    It omits the other runs that differ from one of the `tuned` cases at most in their learning rate.
     """
     runs, skipped = read_folder(folder)
     now = case_state.Folder(folder)
@@ -193,8 +195,7 @@ def collect(
         if match and not outcomes[index].has_ended:
             outcomes[index] = checked.get(case.name) or Outcome(match.config, match.case, match.verdict, match)
         outcomes[index] = replace(outcomes[index], stated=case.stated.keys())
-    if is_tuned:
-        found = _without_untuned_runs(found, expected, notes)
+    found = _without_untuned_runs(found, tuned, notes)
     others = list(found.values())
     are_named = any(case.text for case in expected)  # or else one of the others may belong to the sweep
     if others and are_named and only_expected:
@@ -287,7 +288,7 @@ def _defaults_text(options: Iterable[str]) -> list[str]:
     return [f"the default of {option}" for option in sorted(options)]
 
 
-def _without_untuned_runs(runs: dict[str, Run], tuned: list[Case], notes: list[str]) -> dict[str, Run]:
+def _without_untuned_runs(runs: dict[str, Run], tuned: Sequence[Case], notes: list[str]) -> dict[str, Run]:
     names = {LEARNING_RATE.sub("", name) for case in tuned for name in (case.name, case.name_with_table_values)}
     kept = {name: run for name, run in runs.items() if LEARNING_RATE.sub("", name) not in names}
     if len(kept) < len(runs):

@@ -16,7 +16,7 @@ from skewbench.results import stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
 from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import Sweep, cases_of, check_tasks, expand, untuned_error
+from skewbench.sweep.expansion import Sweep, check_tasks, expand, untuned_cases, untuned_error
 from skewbench.sweep.runner import Runner, archive
 from skewbench.sweep.sweep_cases import RUNS
 from skewbench.sweep.sweep_file import SweepFile
@@ -37,11 +37,8 @@ class Part:
         return sweep
 
     def untuned_cases(self) -> list[tuple[dict, Case]]:
-        """Returns the cases that lack a learning rate, each after its choice. They have a placeholder for `lr`."""
-        untuned = self.file.untuned()
-        choices = [choice for choice in self.file.choices if self.file.rate_key(choice) in untuned]
-        cases = cases_of(self.file, [choice | {"lr": self.file.rates[0]} for choice in choices])
-        return [(choice, case) for choice, case in zip(choices, cases) if case.name in self.selection]
+        """Returns the selected ones of untuned_cases()."""
+        return [(choice, case) for choice, case in untuned_cases(self.file) if case.name in self.selection]
 
     def searches(self) -> dict[str, dict]:
         """Returns those of SweepFile.untuned() that the cases need."""
