@@ -5,6 +5,7 @@ import pytest
 from skewbench.papers import costs, tables
 from skewbench.paths import ROOT
 from skewbench.report import layout
+from skewbench.results import stored
 
 KNOWN = costs.Costs(
     {
@@ -42,7 +43,6 @@ def test_an_unknown_network_or_dataset_has_no_estimate(unknown):
 @pytest.mark.parametrize(
     ("key", "row"),
     [
-        ("alexnet 32", "alexnet/none"),
         ("googlenet 32", "googlenet/none"),
         ("lenet 28", "lenet/group"),
         ("resnet20 32", "resnet20/batch"),
@@ -53,6 +53,18 @@ def test_the_speeds_follow_the_record_of_training_speeds(key, row):
     [measured] = [line.split()[1] for line in record if line.startswith(row)]
     speed, _ = costs.Costs().speeds[key]
     assert speed == round(float(measured))
+
+
+@pytest.mark.parametrize(
+    ("model", "dataset"), [("alexnet", "cifar10"), ("lenet5", "fashion_mnist"), ("mlp", "fashion_mnist")]
+)
+def test_the_estimates_follow_the_record_of_stored_runs(model, dataset):
+    runs = [run for run in stored.runs() if (run.config["model"], run.config["dataset"]) == (model, dataset)]
+    processor = costs.Costs().estimate([runs[0].config]).measured_on
+    timed = [run for run in runs if run.core_seconds and not run.diverged]
+    same = [run for run in timed if "{cpu} with {instruction_set}".format(**run.environment) == processor]
+    estimate = costs.Costs().estimate([run.config for run in same])
+    assert same and estimate.seconds == pytest.approx(sum(run.core_seconds for run in same), rel=0.2)
 
 
 def test_the_list_of_tables_begins_with_those_that_ran_and_fits_a_terminal():
