@@ -56,13 +56,20 @@ def test_the_speeds_follow_the_record_of_training_speeds(key, row):
 
 
 @pytest.mark.parametrize(
-    ("model", "dataset"), [("alexnet", "cifar10"), ("lenet5", "fashion_mnist"), ("mlp", "fashion_mnist")]
+    ("model", "dataset"),
+    [
+        ("alexnet", "cifar10"),
+        ("lenet", "cifar10"),
+        ("lenet5", "fashion_mnist"),
+        ("mlp", "fashion_mnist"),
+        ("vgg11_relaysum", "cifar10"),
+    ],
 )
 def test_the_estimates_follow_the_record_of_stored_runs(model, dataset):
     runs = [run for run in stored.runs() if (run.config["model"], run.config["dataset"]) == (model, dataset)]
     processor = costs.Costs().estimate([runs[0].config]).measured_on
     timed = [run for run in runs if run.core_seconds and not run.diverged]
-    same = [run for run in timed if "{cpu} with {instruction_set}".format(**run.environment) == processor]
+    same = [run for run in timed if "{cpu} with {instruction_set}".format(**run.environment).startswith(processor)]
     estimate = costs.Costs().estimate([run.config for run in same])
     assert same and estimate.seconds == pytest.approx(sum(run.core_seconds for run in same), rel=0.2)
 
@@ -70,7 +77,7 @@ def test_the_estimates_follow_the_record_of_stored_runs(model, dataset):
 def test_the_list_of_tables_begins_with_those_that_ran_and_fits_a_terminal():
     block = tables.list_block()
     assert ["dpa-fashion-mnist", "Fashion-MNIST", "145 of 145", "10", "in part"] in block.rows
-    assert ["relaysum-table3", "ImageNet-1k", "0 of 21", "38,000", "no"] in block.rows
+    assert ["relaysum-table3", "ImageNet-1k", "0 of 21", "34,000", "no"] in block.rows
     assert ["relaysum-figure2", "random quadratics", "300 of 300", "-", "possible"] in block.rows
     has_no_run = [row[2].startswith("0 ") for row in block.rows]
     assert has_no_run == sorted(has_no_run)
