@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import os
 import re
 from collections.abc import Iterable, Sequence
@@ -43,14 +44,15 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     """
     if not isinstance(file, sweep_file.SweepFile):
         file = as_submitted(sweep_file.load(file))
-    is_brief, is_tuned = "brief" in file.content, bool(file.rate_keys())
+    is_brief = "brief" in file.content
     problem = None
     try:
         expected = _tuned_cases(file)
-        waiting = [case for _, case in untuned_cases(file)]
     except Error as error:
-        expected, waiting, problem = unnamed_cases(file), [], error
-    tuned = expected + waiting if is_tuned else []
+        expected, problem = unnamed_cases(file), error
+    tuned = list(expected) if file.rate_keys() else []
+    with contextlib.suppress(Error):  # an untuned case may still lack its data, which must not keep the others out
+        tuned += [case for _, case in untuned_cases(file)]
     sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, tuned)
     if problem and driver.is_built() and not any(outcome.run for outcome in sweep.cases[: len(expected)]):
         raise problem
@@ -63,7 +65,7 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
         sweep.notes.append(f"the report is incomplete, for lack of {lacking}; {untuned_error(file, untuned[0])}")
     sweep.notes += user_code.label_versions(sweep.cases)
     has_lr_in_grid = any("lr" in choice for choice in file.choices)
-    sweep.tuning = Tuning(str(file.path), is_tuned, has_lr_in_grid)
+    sweep.tuning = Tuning(str(file.path), bool(file.tuned()), has_lr_in_grid)
     sweep.targets = file.content.get("target", {})
     sweep.brief = file.content.get("brief", "")
     return sweep
@@ -174,7 +176,7 @@ def collect(
     """Returns the outcomes of the `expected` cases and then, unless `only_expected`, of the folder's other runs.
 
     One of `stored_runs` stands in for an expected case that has neither finished nor failed.
-    It omits the other runs that differ from one of the `tuned` cases at most in their learning rate.
+    It omits the other runs that differ from one of the `tuned` cases at most in learning rate and Python files.
     """
     runs, skipped = read_folder(folder)
     now = case_state.Folder(folder)
@@ -289,10 +291,13 @@ def _defaults_text(options: Iterable[str]) -> list[str]:
 
 
 def _without_untuned_runs(runs: dict[str, Run], tuned: Sequence[Case], notes: list[str]) -> dict[str, Run]:
-    names = {LEARNING_RATE.sub("", name) for case in tuned for name in (case.name, case.name_with_table_values)}
-    kept = {name: run for name, run in runs.items() if LEARNING_RATE.sub("", name) not in names}
-    if len(kept) < len(runs):
-        notes.append(f"results in this folder at other learning rates, and not shown: {len(runs) - len(kept)}")
+    def setting(name: str) -> str:
+        return LEARNING_RATE.sub("", user_code.without_versions(name))
+
+    settings = {setting(name) for case in tuned for name in (case.name, case.name_with_table_values)}
+    kept = {name: run for name, run in runs.items() if setting(name) not in settings}
+    if hidden := len(runs) - len(kept):
+        notes.append(f"results in this folder at other or expired learning rates, and not shown: {hidden}")
     return kept
 
 

@@ -44,6 +44,15 @@ def test_an_edited_file_is_named_and_its_versions_never_share_a_table(runs, monk
     assert "mine.py changed after 2" in output and "1 missing, 2 outdated" in output
 
 
+def test_an_edited_file_with_a_new_learning_rate_supersedes_its_earlier_result(runs):
+    runs.write(options=options(1, 1) | {"lr": "0.4"})
+    config = DEFAULTS | {"workers": "2"} | options(2, 1) | {"lr": "0.2"}
+    cases = [Case(case_string(config), {}, config, BUILD)]
+    results = sweep_cases.collect("s", runs.folder, cases, tuned=cases)
+    assert [outcome.state for outcome in results.cases] == ["MISSING"]
+    assert results.notes == ["results in this folder at other or expired learning rates, and not shown: 1"]
+
+
 def test_a_case_with_chosen_defaults_supersedes_the_one_without(runs):
     chosen = {"last-round": "average", "shard-order": "random"}
 

@@ -51,4 +51,4 @@ def test_the_command_in_a_report_tunes_a_shared_learning_rate(cli, tmp_path):
     cli("sweep", "run", "small.toml")
     report = cli("report", "small.toml").stdout
     assert "sweep tune" not in report
-    assert "2 cases: 2 finished" in report and "at other learning rates" in report
+    assert "2 cases: 2 finished" in report and "at other or expired learning rates" in report
