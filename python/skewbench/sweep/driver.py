@@ -77,6 +77,8 @@ def parameter_defaults() -> dict[str, dict[str, str]]:
 
 def resolve(option_tables: list[dict]) -> list[Resolved | Error]:
     """Returns the case that each table of options describes, or the Error with which the driver rejects it."""
+    if not option_tables:
+        return []
     request = ""
     for options in option_tables:
         words = [word.replace("\t", " ").replace("\n", " ") for word in arguments(options)]
