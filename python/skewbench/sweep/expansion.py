@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import os
 import re
 import shlex
@@ -35,17 +36,26 @@ class Sweep:
     brief: bool = False  # whether the runner leaves the table to the report
 
 
-def cases_of(file: SweepFile, choices: Iterable[dict]) -> list[Case]:
-    """Returns a Case for each choice, which may be any table of options. Raises Error if one is invalid."""
+def cases_of(file: SweepFile, choices: Iterable[dict], skip_invalid: bool = False) -> list[Case]:
+    """Returns a Case for each choice, which may be any table of options.
+
+    Raises Error if one is invalid. With `skip_invalid`, it leaves that one out instead.
+    """
     _check_option_names(file)
-    stated = [file.defaults | choice | file.overrides for choice in choices]
-    option_tables = [inputs.driver_options(options) for options in stated]
+    on_error = contextlib.suppress(Error) if skip_invalid else contextlib.nullcontext()
+    stated, option_tables = [], []
+    for choice in choices:
+        all_options = file.defaults | choice | file.overrides
+        with on_error:
+            option_tables.append(inputs.driver_options(all_options))
+            stated.append(all_options)
     cases = []
     for all_options, options, resolved in zip(stated, option_tables, driver.resolve(option_tables)):
-        if isinstance(resolved, Error):
-            raise Error(f"{resolved} (in {' '.join(driver.arguments(options))})")
-        launch = {name: all_options[name] for name in LAUNCH if name in all_options}
-        cases.append(replace(_case(file, options, launch, resolved), stated=as_texts(all_options)))
+        with on_error:
+            if isinstance(resolved, Error):
+                raise Error(f"{resolved} (in {' '.join(driver.arguments(options))})")
+            launch = {name: all_options[name] for name in LAUNCH if name in all_options}
+            cases.append(replace(_case(file, options, launch, resolved), stated=as_texts(all_options)))
     return cases
 
 
@@ -135,11 +145,12 @@ def expand(file: SweepFile, untuned: str = "error") -> Sweep:
     )
 
 
-def untuned_cases(file: SweepFile) -> list[tuple[dict, Case]]:
-    """Returns the cases that lack a learning rate, each after its choice. They have a placeholder for `lr`."""
+def untuned_choices(file: SweepFile) -> list[tuple[str, dict]]:
+    """Returns the choices that lack a learning rate, each after its key. They have a placeholder for `lr`."""
     untuned = file.untuned()
-    choices = [choice for choice in file.choices if file.rate_key(choice) in untuned]
-    return list(zip(choices, cases_of(file, [choice | {"lr": file.rates[0]} for choice in choices])))
+    return [
+        (key, choice | {"lr": file.rates[0]}) for choice in file.choices if (key := file.rate_key(choice)) in untuned
+    ]
 
 
 def unnamed_cases(file: SweepFile) -> list[Case]:

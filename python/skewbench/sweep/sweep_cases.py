@@ -20,7 +20,7 @@ from skewbench.results.results_file import UNFINISHED_NAME, UnreadableResult, re
 from skewbench.results.run import Run
 from skewbench.sweep import case_state, driver, gres, sweep_file
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import expand, unnamed_cases, untuned_cases, untuned_error
+from skewbench.sweep.expansion import cases_of, expand, unnamed_cases, untuned_choices, untuned_error
 
 RUNS = paths.WORK / "results/runs"
 LEARNING_RATE = re.compile(r"/lr=[\d.e+-]+")  # in a case string
@@ -51,8 +51,8 @@ def load_sweep(file: sweep_file.SweepFile | Path | str) -> SweepResults:
     except Error as error:
         expected, problem = unnamed_cases(file), error
     tuned = list(expected) if file.rate_keys() else []
-    with contextlib.suppress(Error):  # an untuned case may still lack its data, which must not keep the others out
-        tuned += [case for _, case in untuned_cases(file)]
+    with contextlib.suppress(Error):  # the driver may be missing, and an untuned case may still lack its data
+        tuned += cases_of(file, [choice for _, choice in untuned_choices(file)], skip_invalid=True)
     sweep = collect(file.name, RUNS / file.name, expected, stored.runs(), not problem, is_brief, tuned)
     if problem and driver.is_built() and not any(outcome.run for outcome in sweep.cases[: len(expected)]):
         raise problem

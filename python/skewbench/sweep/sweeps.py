@@ -16,7 +16,7 @@ from skewbench.results import stored, user_code
 from skewbench.results.outcome import CHOSEN_BY_CASE, Outcome, state_text
 from skewbench.sweep import case_state, current_task, sweep_cases
 from skewbench.sweep.case import Case
-from skewbench.sweep.expansion import Sweep, check_tasks, expand, untuned_cases, untuned_error
+from skewbench.sweep.expansion import Sweep, cases_of, check_tasks, expand, untuned_choices, untuned_error
 from skewbench.sweep.runner import Runner, archive
 from skewbench.sweep.sweep_cases import RUNS
 from skewbench.sweep.sweep_file import SweepFile
@@ -36,13 +36,15 @@ class Part:
         sweep.cases = [case for case in sweep.cases if case.name in self.selection]
         return sweep
 
-    def untuned_cases(self) -> list[tuple[dict, Case]]:
-        """Returns the selected ones of untuned_cases()."""
-        return [(choice, case) for choice, case in untuned_cases(self.file) if case.name in self.selection]
+    def untuned_cases(self) -> list[tuple[str, Case]]:
+        """Returns the selected cases of untuned_choices(), each after its key."""
+        untuned = untuned_choices(self.file)
+        cases = cases_of(self.file, [choice for _, choice in untuned])
+        return [(key, case) for (key, _), case in zip(untuned, cases) if case.name in self.selection]
 
     def searches(self) -> dict[str, dict]:
         """Returns those of SweepFile.untuned() that the cases need."""
-        needed = {self.file.rate_key(choice) for choice, _ in self.untuned_cases()}
+        needed = {key for key, _ in self.untuned_cases()}
         return {key: choice for key, choice in self.file.untuned().items() if key in needed}
 
 

@@ -204,9 +204,14 @@ def test_a_half_tuned_sweep_shows_the_cases_that_have_a_learning_rate(tmp_path, 
     assert why in note and note.startswith("the report is incomplete, for lack of 2 learning rates;")
 
 
-def test_a_result_leaves_the_report_when_its_learning_rate_expires(tmp_path, no_runs):
+@pytest.mark.parametrize(
+    "invalid",
+    [[], [{"dataset": "file:/no/such/images.h5"}], [{"skew": "split:qgm-1"}]],
+    ids=["alone", "beside a case without its data", "beside a case without its split"],
+)
+def test_a_result_leaves_the_report_when_its_learning_rate_expires(tmp_path, no_runs, invalid):
     content = {"name": "s", "reason": "r", "defaults": {"workers": 2, "epochs": 3}, "tune": {"lr": [0.1, 0.2]}}
-    file = SweepFile(content | {"grid": [{"lr": 0.05}, {"seed": [2]}]}, tmp_path / "s.rates.toml")
+    file = SweepFile(content | {"grid": [{"lr": 0.05}, *invalid, {"seed": [2]}]}, tmp_path / "s.rates.toml")
     file.with_overrides(["epochs=1"]).save_rate("seed=2", 0.05)
     for seed in "12":
         write_example(no_runs / "s", {"workers": "2", "seed": seed}, accuracy=[[0.1], [0.9]], build="older")
@@ -214,14 +219,6 @@ def test_a_result_leaves_the_report_when_its_learning_rate_expires(tmp_path, no_
     assert [outcome.options["seed"] for outcome in sweep.cases] == ["1"]
     assert sweep.notes[0] == "results in this folder at other or expired learning rates, and not shown: 1"
     assert not sweep.tuning.is_tuned, "so the report warns if the methods share a learning rate"
-
-
-def test_an_untuned_case_that_lacks_its_data_does_not_keep_the_others_from_the_report(tmp_path, no_runs):
-    content = {"name": "s", "reason": "r", "defaults": {"workers": 2, "epochs": 3}, "tune": {"lr": [0.1, 0.2]}}
-    grid = [{"lr": 0.05}, {"dataset": f"file:{tmp_path}/later.h5"}]
-    write_example(no_runs / "s", {"workers": "2"}, accuracy=[[0.1], [0.9]], build="older")
-    sweep = sweep_cases.load_sweep(SweepFile(content | {"grid": grid}, tmp_path / "s.rates.toml"))
-    assert [(outcome.state, outcome.accuracy()) for outcome in sweep.cases] == [("OUTDATED", 90)]
 
 
 def test_the_suites_runs_have_unique_ids_and_can_be_stated_again():
