@@ -207,7 +207,7 @@ def test_a_half_tuned_sweep_shows_the_cases_that_have_a_learning_rate(tmp_path, 
 @pytest.mark.parametrize(
     "invalid",
     [[], [{"dataset": "file:/no/such/images.h5"}], [{"skew": "split:qgm-1"}]],
-    ids=["alone", "beside a case without its data", "beside a case without its split"],
+    ids=["alone", "beside a case without its data", "beside a case whose split cannot be made"],
 )
 def test_a_result_leaves_the_report_when_its_learning_rate_expires(tmp_path, no_runs, invalid):
     content = {"name": "s", "reason": "r", "defaults": {"workers": 2, "epochs": 3}, "tune": {"lr": [0.1, 0.2]}}
@@ -216,7 +216,7 @@ def test_a_result_leaves_the_report_when_its_learning_rate_expires(tmp_path, no_
     for seed in "12":
         write_example(no_runs / "s", {"workers": "2", "seed": seed}, accuracy=[[0.1], [0.9]], build="older")
     sweep = sweep_cases.load_sweep(file)
-    assert [outcome.options["seed"] for outcome in sweep.cases] == ["1"]
+    assert [(one.options["seed"], one.state, one.accuracy()) for one in sweep.cases] == [("1", "OUTDATED", 90)]
     assert sweep.notes[0] == "results in this folder at other or expired learning rates, and not shown: 1"
     assert not sweep.tuning.is_tuned, "so the report warns if the methods share a learning rate"
 
