@@ -83,6 +83,16 @@ void CaseFixture::count_message(int from, int to) {
   if (!placement.hosts(to)) bytes.wire += config.bytes;
 }
 
+void CaseFixture::sum_in_place() {
+  std::vector<mix::Input<float>> addends;
+  for (int slot = 0; slot < slots; ++slot) {
+    const exchange::VectorOf<float> source = sources(slot);
+    addends.clear();
+    for (int i = placement.first(); i < placement.last(); ++i) addends.push_back({source(i), 1, 1});
+    mix::mix<float>(memory(), addends, count, source(placement.first()), 1);
+  }
+}
+
 std::string CaseFixture::compare(const float* got, const float* want, int64_t period) const {
   std::vector<float> copy;
   return first_difference(on_host(got, copy), {want, static_cast<std::size_t>(period)});

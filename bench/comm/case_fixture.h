@@ -70,6 +70,8 @@ class CaseFixture : public exchange::WorkerGroup {
     const mix::Input<float> input{sources_.data(), 1, 1};
     mix::mix<float>(memory(), {&input, 1}, floats, results_.data(), 1);
   }
+  /// Adds the sources of each slot, in place of its first one.
+  void sum_in_place();
 
   /// Compares `count` elements of `got`, in memory(), with the periodic `want`.
   /// Describes the first difference, if there is one.

@@ -100,7 +100,9 @@ std::optional<int64_t> busiest_host_bytes(const CaseFixture& fixture, const std:
 
 /// Measures the time for the bytes that a round must touch: a copy that reads and writes as many,
 /// or a bare transfer of those that cross between hosts, by all of their senders at once.
-/// It is timed after each sample, so that both see the same machine load and cache state.
+/// An all-reduce of several local vectors writes only one, which may stay in a cache that the copy's output exceeds.
+/// Their bare sum then counts, if it is faster than the copy.
+/// The limit is timed after each sample, so that both see the same machine load and cache state.
 class Limit {
  public:
   /// Collective.
@@ -116,6 +118,8 @@ class Limit {
     const int64_t wanted = fixture.slots * operation.touched_bytes() / (2 * 4);
     floats_ = std::min(wanted, fixture.slots * fixture.local_bytes() / 4);
     if (floats_ > 0) copies_per_round_ = static_cast<double>(wanted) / static_cast<double>(floats_ * fixture.slots);
+    const Case& config = fixture.config;
+    sums_locally_ = find_operation(config.operation).graphs == Graphs::complete && config.workers > config.ranks;
 
     if (!crosses_hosts) return;
     std::vector<int64_t> sent = sent_to_other_hosts(fixture, hosts);
@@ -130,6 +134,7 @@ class Limit {
       copy_seconds_.push_back(time_copy(&CaseFixture::copy));
       non_temporal_seconds_.push_back(time_copy(&CaseFixture::copy_non_temporal));
     }
+    if (sums_locally_) sum_seconds_.push_back(time_sum());
     if (link_) link_seconds_.push_back(transfers_per_round_ * time_action([this] { link_->run(); }));
   }
 
@@ -144,9 +149,11 @@ class Limit {
       return {stats.p50, stats.minimum};
     };
     const Seconds copy = reduce_samples(copy_seconds_), non_temporal = reduce_samples(non_temporal_seconds_),
-                  transfer = reduce_samples(link_seconds_);
-    return {std::fmax(std::fmin(copy.median, non_temporal.median), transfer.median),
-            std::fmax(std::fmin(copy.minimum, non_temporal.minimum), transfer.minimum)};
+                  sum = reduce_samples(sum_seconds_), transfer = reduce_samples(link_seconds_);
+    const auto bound = [&](double Seconds::* kind) {
+      return std::fmax(std::fmin(std::fmin(copy.*kind, non_temporal.*kind), sum.*kind), transfer.*kind);
+    };
+    return {bound(&Seconds::median), bound(&Seconds::minimum)};
   }
 
  private:
@@ -163,15 +170,24 @@ class Limit {
              fixture_.memory().wait();
            });
   }
+  double time_sum() const {
+    const double all_slots = time_action([&] {
+      fixture_.sum_in_place();
+      fixture_.memory().wait();
+    });
+    return all_slots / fixture_.slots;
+  }
 
   CaseFixture& fixture_;
   Sampler& sampler_;
   const exchange::Communicator& communicator_;
   bool touches_bytes_ = false;  // on any rank
+  bool sums_locally_ = false;   // on any rank
   int64_t floats_ = 0;          // length of one copy
   double copies_per_round_ = 0, transfers_per_round_ = 0;
-  std::optional<BulkTransfer> link_;                                        // the bytes of a whole sample
-  std::vector<double> copy_seconds_, non_temporal_seconds_, link_seconds_;  // [sample]
+  std::optional<BulkTransfer> link_;  // the bytes of a whole sample
+
+  std::vector<double> copy_seconds_, non_temporal_seconds_, sum_seconds_, link_seconds_;  // [sample]
 };
 
 /// Collective. Runs `action`, and returns its seconds on the slowest rank.

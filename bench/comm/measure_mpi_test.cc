@@ -89,6 +89,39 @@ TEST(Measure, EachOperationTouchesItsOwnBytes) {
   EXPECT_EQ(sign.touched, 16 * (5 * kBytes + sign.busiest_worker));      // the busiest worker sends its message twice
 }
 
+/// Measures a row, and returns whether its limit has left the sum of the local inputs in the first of them.
+bool limit_sums_locally(const std::string& topology, const std::string& operation) {
+  struct Watched : Altered {
+    Watched(CaseFixture& watched, bool& answer)
+        : Altered(watched,
+                  [](Operation& original, CaseFixture&, int64_t round, int slot) { original.run(round, slot); }),
+          fixture(watched), has_sum(answer) {}
+    void prepare(int64_t round, int slot) override {
+      Altered::prepare(round, slot);
+      const exchange::Placement& placement = fixture.placement;
+      sum.assign(static_cast<std::size_t>(fixture.count), 0);
+      for (int i = placement.first(); i < placement.last(); ++i)
+        std::transform(sum.begin(), sum.end(), fixture.input(i, round), sum.begin(), std::plus());
+    }
+    ~Watched() override {
+      has_sum = std::equal(sum.begin(), sum.end(), fixture.sources(fixture.slots - 1)(fixture.placement.first()));
+    }
+    CaseFixture& fixture;
+    bool& has_sum;
+    std::vector<float> sum;
+  };
+  bool has_sum = false;
+  expect_passed(row_of(topology, "auto", operation, kBytes / 2,
+                       {[&](CaseFixture& fixture) { return std::make_unique<Watched>(fixture, has_sum); }}));
+  return has_sum;
+}
+
+TEST(Measure, TheLimitOfAnAllReduceNeedsToWriteOnlyOneVector) {
+  for (const char* operation : {"all_reduce", "all_reduce_library", "all_reduce:bf16"})
+    EXPECT_TRUE(limit_sums_locally("complete", operation)) << operation;
+  EXPECT_FALSE(limit_sums_locally("complete", "gossip"));
+}
+
 TEST(Measure, OverlapComputesDuringTheExchange) {
   const Row row = row_of("ring", "mpi", "overlap", kBytes);
   expect_passed(row);
