@@ -56,6 +56,19 @@ def test_only_the_quick_result_is_ever_replaced(cli, tmp_path):
         assert (tmp_path / path).read_text() == "mine"
 
 
+def test_a_quick_run_that_fails_names_the_row_and_the_cause(cli, tmp_path):
+    quick = ("bench", "comm", "--quick", "--ranks", "1", "--seconds", "0.001")
+    cli(*quick, "--out", "measured")
+    with h5py.File(tmp_path / "measured.h5", "r+") as file:
+        for column, first in (("rows/verdict", b"INCORRECT"), ("rows/reason", b"element 7 is nan")):
+            texts = [first, *file[column][1:]]
+            del file[column]  # its texts have a fixed length
+            file[column] = texts
+    write_file(tmp_path / "build/bin/comm_bench", "#!/bin/sh\ncp measured.h5 failed.h5; exit 1\n", executable=True)
+    errors = cli(*quick, "--out", "failed", code=1, SKEWBENCH_BUILD=str(tmp_path / "build")).stderr
+    assert errors.endswith("exit code 1\nring/n4/r1/host/auto/gossip/4KiB is INCORRECT: element 7 is nan\n")
+
+
 ONE_ROW = (
     "--ranks",
     "1",
