@@ -117,6 +117,7 @@ bool limit_sums_locally(const std::string& topology, const std::string& operatio
 }
 
 TEST(Measure, TheLimitOfAnAllReduceNeedsToWriteOnlyOneVector) {
+  if (all().size() == 16) return;  // each rank has one worker, and so nothing to add
   for (const char* operation : {"all_reduce", "all_reduce_library", "all_reduce:bf16"})
     EXPECT_TRUE(limit_sums_locally("complete", operation)) << operation;
   EXPECT_FALSE(limit_sums_locally("complete", "gossip"));
