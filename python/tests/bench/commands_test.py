@@ -60,8 +60,9 @@ def test_a_quick_run_that_fails_names_the_row_and_the_cause(cli, tmp_path):
     quick = ("bench", "comm", "--quick", "--ranks", "1", "--seconds", "0.001")
     cli(*quick, "--out", "measured")
     with h5py.File(tmp_path / "measured.h5", "r+") as file:
-        for column, first in (("rows/verdict", b"INCORRECT"), ("rows/reason", b"element 7 is nan")):
-            texts = [first, *file[column][1:]]
+        changes = {"rows/verdict": [b"INCORRECT", b"SKIPPED"], "rows/reason": [b"element 7 is nan", b"out of memory"]}
+        for column, first in changes.items():
+            texts = [*first, *file[column][2:]]
             del file[column]  # its texts have a fixed length
             file[column] = texts
     write_file(tmp_path / "build/bin/comm_bench", "#!/bin/sh\ncp measured.h5 failed.h5; exit 1\n", executable=True)
