@@ -110,7 +110,7 @@ def run(target: Target, options: list[str], rank_counts: list[int], node_counts:
         if not measured:
             return code
         if quick and code != 0:
-            failed = [row for row in measured.rows if not comm_results.has_times(row) and row["verdict"] != "SKIPPED"]
+            failed = filter(comm_results.has_failed, measured.rows)
             causes = "".join(f"\n{row['case']} is {row['verdict']}: {row['reason']}" for row in failed)
             raise Error(f"comm_bench ended with exit code {code}{causes}")
         if quick:

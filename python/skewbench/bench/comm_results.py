@@ -166,6 +166,11 @@ def has_times(row: dict) -> bool:
     return row["verdict"] in ("PASSED", "NOISY", "UNVERIFIED")
 
 
+def has_failed(row: dict) -> bool:
+    """Returns whether a row makes the benchmark exit with 1."""
+    return not has_times(row) and row["verdict"] != "SKIPPED"
+
+
 def mean_time(row: dict) -> float:
     """Returns the time that a row's bandwidths are defined by: the mean, or the median in a file that has no means."""
     return row.get("t_p50_s", math.nan) if math.isnan(row["t_mean_s"]) else row["t_mean_s"]
