@@ -90,7 +90,7 @@ TEST(Measure, EachOperationTouchesItsOwnBytes) {
 }
 
 /// Measures a row, and returns whether its limit has left the sum of the local inputs in the first of them.
-bool limit_sums_locally(const std::string& topology, const std::string& operation) {
+bool limit_sums_locally(const std::string& operation) {
   struct Watched : Altered {
     Watched(CaseFixture& watched, bool& answer)
         : Altered(watched,
@@ -111,7 +111,7 @@ bool limit_sums_locally(const std::string& topology, const std::string& operatio
     std::vector<float> sum;
   };
   bool has_sum = false;
-  expect_passed(row_of(topology, "auto", operation, kBytes / 2,
+  expect_passed(row_of("complete", "auto", operation, kBytes / 2,
                        {[&](CaseFixture& fixture) { return std::make_unique<Watched>(fixture, has_sum); }}));
   return has_sum;
 }
@@ -119,8 +119,8 @@ bool limit_sums_locally(const std::string& topology, const std::string& operatio
 TEST(Measure, TheLimitOfAnAllReduceNeedsToWriteOnlyOneVector) {
   if (all().size() == 16) return;  // each rank has one worker, and so nothing to add
   for (const char* operation : {"all_reduce", "all_reduce_library", "all_reduce:bf16"})
-    EXPECT_TRUE(limit_sums_locally("complete", operation)) << operation;
-  EXPECT_FALSE(limit_sums_locally("complete", "gossip"));
+    EXPECT_TRUE(limit_sums_locally(operation)) << operation;
+  EXPECT_FALSE(limit_sums_locally("gossip"));
 }
 
 TEST(Measure, OverlapComputesDuringTheExchange) {
